@@ -95,6 +95,7 @@ def dirs(
 
 
 def _emit_tables(rows: list[LogDirRow], partitions: bool) -> None:
+    from metadata.input.partition_names import HIDDEN, not_described
     from partitions.clients.tools.admin.log_dirs import topic_sizes
 
     emit_rows("table", _with_units(rows), _BROKERS)
@@ -109,6 +110,8 @@ def _emit_tables(rows: list[LogDirRow], partitions: bool) -> None:
         emit_rows("table", _with_units(topics[:TOPICS_MAX]), _TOPICS)
         if len(topics) > TOPICS_MAX:
             note(f"smaller topics: {len(topics) - TOPICS_MAX}; --partitions lists everything")
+    if hidden := sum(copy["topic"] == HIDDEN for row in rows for copy in row["partitions"]):
+        note(f"quorate: {HIDDEN} stands for {not_described(hidden, 'replica')}")
     for row in rows:
         if row["reason"]:
             note(f"broker {row['id']} ({row['address']}): {row['reason']}")

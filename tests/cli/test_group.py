@@ -106,6 +106,9 @@ def test_assigned_partitions_that_are_hidden_are_counted(quorate: Runner, broker
     assert result.code == 0 and "1 partition that you may not describe" in result.err
     found = described(quorate, "busy")
     assert (found["lag"], found["hidden_partitions"], len(found["offsets"])) == (10, 1, 1)
+    assignments = [member["assignment"] for member in found["members"]]
+    shown = [(name, n) for each in assignments for name, numbers in each.items() for n in numbers]
+    assert sorted(shown) == [("(hidden)", 1), ("t", 0)]
 
 
 def test_a_group_that_does_not_exist(quorate: Runner, broker: Broker) -> None:

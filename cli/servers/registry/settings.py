@@ -161,8 +161,17 @@ async def delete_mode(call: RegistryCall, given: str = "") -> Document:
 
 @routes.add("GET", "/contexts")
 async def contexts(call: RegistryCall) -> list[str]:
-    """List the names of the schema contexts that begin with the query's `contextPrefix`."""
-    found = (await call.current()).context_names()
+    """List the names of the schema contexts that begin with the query's `contextPrefix`.
+
+    A user sees the default context, and those in which it may read a subject. One without subjects
+    has the permissions of the registry as a whole.
+    """
+    state = await call.current()
+    existing, subjects = state.context_names(), list(state.subjects)
+    empty = {*existing} - {*map(names.context_of, subjects)}
+    readable = await call.readable([*subjects, *map(names.joined, empty)])
+    shown = {names.DEFAULT, *map(names.context_of, readable)}
+    found = [each for each in existing if each in shown]
     return call.page(each for each in found if each.startswith(call.text("contextPrefix")))
 
 

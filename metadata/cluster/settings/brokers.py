@@ -260,8 +260,8 @@ LISTENERS: tuple[ConfigDef, ...] = (
         string(None, Parsed(_optional_address, "host:port, or empty for none")),
         "Address of the HTTP endpoints: /metrics for Prometheus, /livez and /readyz. They are off "
         "unless this is set, for example to `127.0.0.1:9644`. Where ACLs are enforced, they name "
-        "topics and groups only on loopback, and to clients with `admin.token` or a certificate. "
-        "Others get pseudonyms.",
+        "topics and groups only on loopback, unless a proxy has forwarded the request, and to "
+        "clients with `admin.token` or a certificate. Others get pseudonyms.",
         kafka=False,
     ),
     ConfigDef(

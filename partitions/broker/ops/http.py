@@ -24,6 +24,7 @@ HIDE_NAMES = "hide-names"
 """With this query parameter, a machine's admin port asks its workers for an unknown client."""
 
 _END = b"\r\n\r\n"
+_FORWARDED = (b"forwarded", b"x-forwarded-for")
 _CONTROL = re.compile(rb"[\0-\x08\n-\x1f\x7f]")
 """h11 takes quadratic time to refuse a header that has one of these after many spaces."""
 
@@ -40,6 +41,8 @@ class HttpRequest(NamedTuple):
     """The bearer token of the Authorization header."""
     hides_names: bool = False
     """Whether the response must have pseudonyms in place of the names of topics and groups."""
+    is_forwarded: bool = False
+    """Whether a header says that a proxy has sent the request for somebody else."""
 
 
 class HttpRefused(Exception):
@@ -96,7 +99,10 @@ def parse(head: bytes) -> HttpRequest:
     scheme, _, token = dict(request.headers).get(b"authorization", b"").partition(b" ")
     token = token.strip() if scheme.lower() == b"bearer" else b""
     hides_names = HIDE_NAMES in query.split("&")
-    return HttpRequest(path, accept.decode("latin-1").lower(), query, token, hides_names)
+    is_forwarded = any(name in _FORWARDED for name, _ in request.headers)
+    return HttpRequest(
+        path, accept.decode("latin-1").lower(), query, token, hides_names, is_forwarded
+    )
 
 
 def response_head(

@@ -99,8 +99,7 @@ async def abort(visit: Visit, name: str) -> Done:
 async def reassignments(visit: Visit) -> Data:
     """List the ongoing reassignments with their progress.
 
-    Kafka's request returns those of all topics, so any that the user may not describe are only
-    counted here.
+    Those of topics that the user may not describe are only counted. Apache Kafka even names them.
     """
     moving = await visit.shared(("moving",), partial(topics.reassignments, visit.client))
     allowed = {topic.name for topic in (await visit.metadata()).topics}

@@ -1,5 +1,5 @@
-"""Hides the names of topics that a user may not describe, in the responses to quorate's own admin
-requests, such as the health report."""
+"""Hides the names of topics that a user may not describe, in the responses to admin requests that
+cover the whole cluster, such as the health report."""
 
 from metadata.input.partition_names import HIDDEN, hidden_number
 from partitions.broker.api.admin.services import AdminServices

@@ -10,6 +10,7 @@ from typing import Any
 
 from metadata.cluster.image import Partition, Topic
 from metadata.cluster.quorum.controller_operations import ITEMS_MAX, REASSIGN
+from partitions.broker.api.admin.hidden_topics import TopicFilter
 from partitions.broker.api.admin.services import AdminServices
 from partitions.broker.api.framework.context import Answer, RequestContext
 from partitions.broker.api.framework.controller_calls import RequestItems
@@ -96,22 +97,24 @@ def show(
     request: listing.ListPartitionReassignmentsRequest,
 ) -> Answer[listing.ListPartitionReassignmentsResponse]:
     """List the ongoing reassignments of the named partitions, or of all partitions if the list is
-    null."""
+    null. A topic that the user may not describe is "(hidden)" in the list of all, and is otherwise
+    omitted."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
-    topics = []
-    for topic, numbers in _wanted(services, request):
-        found = [
-            _moving(number, topic.partitions[number])
-            for number in sorted(numbers)
-            if number < len(topic.partitions) and topic.partitions[number].former
-        ]
-        if found:
-            topics.append(listing.OngoingTopicReassignment(name=topic.name, partitions=found))
+    shown = TopicFilter(services, context)
+    found: dict[str, list[listing.OngoingPartitionReassignment]] = {}
+    for topic, numbers in _wanted(services, request, shown):
+        for number in sorted(numbers):
+            if number < len(topic.partitions) and topic.partitions[number].former:
+                name, shown_number = shown.place(topic.name, number)
+                found.setdefault(name, []).append(_moving(shown_number, topic.partitions[number]))
+    topics = [
+        listing.OngoingTopicReassignment(name=name, partitions=x) for name, x in found.items()
+    ]
     return listing.ListPartitionReassignmentsResponse(topics=topics)
 
 
 def _wanted(
-    services: AdminServices, request: listing.ListPartitionReassignmentsRequest
+    services: AdminServices, request: listing.ListPartitionReassignmentsRequest, shown: TopicFilter
 ) -> Iterator[tuple[Topic, set[int]]]:
     image = services.image()
     if request.topics is None:
@@ -123,7 +126,7 @@ def _wanted(
         wanted.setdefault(each.name, set()).update(n for n in each.partition_indexes if n >= 0)
     for name, numbers in wanted.items():
         found = image.topic(name)
-        if found is not None:
+        if found is not None and shown.allows(name):
             yield found, numbers
 
 

@@ -102,7 +102,8 @@ class AdminPort:
         self, plain: trio.SocketStream, stream: Connection, request: http.HttpRequest
     ) -> bool:
         # Our end decides, because a service mesh forwards from a loopback address to the pod's.
-        is_local = is_loopback(normal_host(plain.socket.getsockname()[0]))
+        own_host = normal_host(plain.socket.getsockname()[0])
+        is_local = is_loopback(own_host) and not request.is_forwarded
         has_certificate = isinstance(stream, trio.SSLStream) and bool(stream.getpeercert())
         return self._access.allows(
             request.token, is_local=is_local, has_certificate=has_certificate

@@ -58,7 +58,7 @@ class GroupProgress(NamedTuple):
     """The partitions are sorted by topic and number."""
     failures: dict[TopicPartition, ClientError]
     """Why a partition's offsets are unknown. A deleted partition is no failure."""
-    hidden: int = 0
+    hidden: frozenset[TopicPartition] = frozenset()
     """Partitions left out of the offsets and the lag, because the user may not describe their
     topics."""
 
@@ -192,7 +192,8 @@ async def _compare(
     denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
     hidden = {p for p, end in ends.items() if isinstance(end, ClientError) and end.code == denied}
     found = {
-        name: GroupProgress({}, {}, len(hidden.intersection(own))) for name, own in wanted.items()
+        name: GroupProgress({}, {}, frozenset(hidden.intersection(own)))
+        for name, own in wanted.items()
     }
     for group, known in groups:
         for partition in [each for each in wanted[group.name] if each not in hidden]:

@@ -5,6 +5,7 @@ The commands, the console and the debug bundle share these operations.
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
+from metadata.input.partition_names import HIDDEN
 from partitions.clients.kafka import (
     NO_RETRY,
     Client,
@@ -170,7 +171,7 @@ async def _of_others(
         "coordinator": group.coordinator,
         **_progress(found, offsets),
         **stalled,
-        "members": [_member_row(member) for member in group.members],
+        "members": [_member_row(member, found.hidden) for member in group.members],
     }
 
 
@@ -180,7 +181,7 @@ def _progress(found: GroupProgress, offsets: list[OffsetRow]) -> ProgressRow:
         "lag": found.lag,
         "age_s": found.age_s,
         "offsets": offsets,
-        "hidden_partitions": found.hidden,
+        "hidden_partitions": len(found.hidden),
         "failures": [each.message for each in failures],
         "error_kind": common_type(failures).kind if failures else None,
     }
@@ -221,8 +222,9 @@ def _identity(member: DescribedMember) -> MemberRow:
     }
 
 
-def _member_row(member: DescribedMember) -> MemberRow:
-    assignment = by_topic(sorted(member.assignment))
+def _member_row(member: DescribedMember, hidden: Collection[TopicPartition]) -> MemberRow:
+    shown = [each._replace(topic=HIDDEN) if each in hidden else each for each in member.assignment]
+    assignment = by_topic(sorted(shown))
     return _identity(member) | {"partitions": len(member.assignment), "assignment": assignment}
 
 

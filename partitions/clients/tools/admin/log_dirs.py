@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Container, Iterable
 from typing import TypedDict
 
-from metadata.input.partition_names import not_described
+from metadata.input.partition_names import HIDDEN, not_described
 from partitions.clients.kafka import Client, ClientError, by_topic, visibility
 from partitions.clients.tools.admin.broker_views import ASK_S
 from partitions.clients.tools.admin.cluster_description import brokers
@@ -91,7 +91,7 @@ async def require_all_topics_visible(client: Client, listed: Container[str]) -> 
     # Kafka does not count them, but names those that a running broker holds.
     addresses = await client.brokers()
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
-    held = {topic for answer in answers.values() for topic, _ in sizes(answer)}
+    held = {topic for answer in answers.values() for topic, _ in sizes(answer)} - {HIDDEN}
     if unlisted := sorted(topic for topic in held if topic not in listed):
         why = await why_unlisted(client, *unlisted)
         if isinstance(why, Denied):  # others are just being created or deleted

@@ -287,6 +287,18 @@ async def test_a_user_who_has_left_a_group_loses_its_subjects(rest: Rest, monkey
 
 
 @pytest.mark.parametrize("rest", [SECURE], indirect=True, ids=["secure"])
+async def test_a_user_sees_the_contexts_in_which_it_may_read(rest: Rest) -> None:
+    admin, alice = (Rest(rest.api, rest.cluster, name) for name in ("admin", "alice"))
+    for subject in (":.merger:plans-value", ":.shop:orders-value", ":.shop:pay-value"):
+        await admin.register(subject, record("f"))
+    assert await admin("GET /contexts") == [".", ".merger", ".shop"]
+    assert await alice("GET /contexts") == ["."]
+    await allow(rest, "orders", 3)
+    assert await alice("GET /contexts") == [".", ".shop"]
+    assert await alice("GET /contexts?offset=1&limit=1") == [".shop"]
+
+
+@pytest.mark.parametrize("rest", [SECURE], indirect=True, ids=["secure"])
 async def test_the_acls_of_a_subjects_topic_decide(rest: Rest) -> None:
     admin, alice, wrong = (Rest(rest.api, rest.cluster, name) for name in ("admin", "alice", "eve"))
     assert await rest("GET /subjects") == await wrong("GET /subjects") == 401

@@ -216,3 +216,26 @@ def test_attempts_with_one_name_do_not_keep_others_waiting() -> None:
         job()
         finished(None)
     assert done == ["guess"] * (passwords.THREADS_MAX + 1) + ["alice"]
+
+
+@pytest.mark.parametrize("enabled", [False, True])
+def test_a_restarted_member_catches_up_before_it_demands_a_certificate(enabled: bool) -> None:
+    store = Secured(enabled=False)
+    store.change(Put(b"a", b""), *[ENABLE] * enabled)
+    for node in store.service.nodes.values():
+        node.kill()
+    store.start(store.other)
+    store.etcd.connect(store.other)
+    assert not store.members[store.other].machine.auth.enabled
+    login = store.call(b"", "Authenticate", store.other)
+    login.refusal = "no certificate"
+    login.request(name="root", password="root")
+    client = Client(store, store.other, refusal="no certificate")
+    answers = client.send("members", None)
+    store.service.run(1)
+    assert answers[0].error == UNAVAILABLE and not login.ended
+    store.start(store.first)
+    assert (store.result(login) == "etcdserver: no certificate") == (not enabled)
+    assert bool(login.responses) == enabled
+    with pytest.raises(LoginRequired if enabled else PermissionDenied):
+        client.ask("members")

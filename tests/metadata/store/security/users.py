@@ -86,7 +86,9 @@ class Secured(VirtualStore):
 class Client:
     """A connection in the store's own protocol."""
 
-    def __init__(self, store: VirtualStore, number: int, certified: str = "") -> None:
+    def __init__(
+        self, store: VirtualStore, number: int, certified: str = "", refusal: str = ""
+    ) -> None:
         self._store, self._number, member = store, number, store.members[number]
         self.closed: list[int] = []
         me, client = member.me, ReplicaId(77, b"")
@@ -99,7 +101,7 @@ class Client:
             lambda _, body: self.served.receive(client, memoryview(b"".join(body))),
         )
         StoreService(member.reactor, self.served, member, "", self.closed.append).connected(
-            77, Guest(False, certified)
+            77, Guest(False, certified, refusal)
         )
 
     def send(self, operation: str, arguments: Any) -> list[RpcAnswer]:

@@ -60,6 +60,20 @@ def test_log_dirs_of_all_or_of_what_was_asked_for(services: FakeServices) -> Non
     assert copies(result) == {("b", 1): (30, 0)}
 
 
+def test_log_dirs_count_hidden_topics_without_naming_them(services: FakeServices) -> None:
+    for name in ("a", "b", "c"):
+        services.add_topic(name, 2)
+    on_disk = [ReplicaOnDisk(name, number, 10, 0) for name in "abc" for number in (0, 1)]
+    services.usage = DiskUsage(1000, 400, tuple(on_disk))
+    services.authorizer = Denying((Operation.DESCRIBE, "a"), (Operation.DESCRIBE, "c"))
+    (result,) = Client(services).ask(35, 5, DIRS.DescribeLogDirsRequest(topics=None)).results
+    assert sorted(name for name, _ in copies(result)) == ["(hidden)"] * 4 + ["b"] * 2
+    assert sum(size for size, _ in copies(result).values()) == 60
+    named = [DIRS.DescribableLogDirTopic(topic=name, partitions=[0]) for name in "ab"]
+    (result,) = Client(services).ask(35, 5, DIRS.DescribeLogDirsRequest(topics=named)).results
+    assert copies(result) == {("b", 0): (10, 0)}
+
+
 def test_a_file_system_that_does_not_answer_is_the_directorys_error(services: FakeServices) -> None:
     services.usage = None
     body = Client(services).ask(35, 5, DIRS.DescribeLogDirsRequest(topics=None))
@@ -314,6 +328,10 @@ def test_only_partitions_that_move_are_listed(services: FakeServices) -> None:
             [3],
             [2],
         )
+    services.authorizer = Denying((Operation.DESCRIBE, "t"))
+    for topics, shown in ((None, [("(hidden)", 1)]), (named, [])):
+        body = Client(services).ask(46, 0, m.ListPartitionReassignmentsRequest(topics=topics))
+        assert [(each.name, len(each.partitions)) for each in body.topics] == shown
 
 
 def test_no_reassignment_is_under_way(services: FakeServices) -> None:

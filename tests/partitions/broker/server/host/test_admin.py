@@ -227,6 +227,14 @@ async def test_names_are_for_loopback_and_for_the_token(monkeypatch) -> None:
             assert (await scrape(port)).hides_names == (token != TOKEN)
 
 
+@pytest.mark.parametrize("header", ["X-Forwarded-For: 203.0.113.7", "FORWARDED: for=unknown"])
+async def test_a_forwarded_request_needs_the_token_on_loopback(header) -> None:
+    async with serving(Port(access=NameAccess(is_restricted=True, token=TOKEN))) as port:
+        for more in ("", f"Authorization: Bearer {TOKEN}\r\n"):
+            await port.ask(f"GET /x HTTP/1.1\r\nHost: a\r\n{header}\r\n{more}\r\n".encode())
+    assert [request.hides_names for request in port.asked] == [True, False]
+
+
 @pytest.mark.parametrize("client_auth", ["none", "required"])
 async def test_names_are_for_a_verified_certificate(monkeypatch, client_auth) -> None:
     settings = tls_settings(
