@@ -16,7 +16,7 @@ from metadata.cluster.scram_credentials import (
     ScramMechanism,
 )
 from metadata.input.text import hint
-from partitions.clients.tools.errors import AlreadyExists, Failed, NotFound
+from partitions.clients.tools.errors import AlreadyExists, Failed, Invalid, NotFound
 from partitions.clients.tools.words import counted
 
 GENERATED_BYTES = 18
@@ -73,6 +73,14 @@ def list_(output: str, target: Target) -> None:
     help="Number of SCRAM iterations. More make it slower to guess the password, and also to "
     "authenticate.",
 )
+@click.option(
+    "--keep-acls", is_flag=True, help="Give the user the ACLs that are stored for this name."
+)
+@click.option(
+    "--delete-acls",
+    is_flag=True,
+    help="First delete the ACLs that allow this name something. Those that deny stay.",
+)
 @password_option
 @output_option
 @target_options
@@ -80,17 +88,37 @@ def create(
     name: str,
     mechanisms: tuple[str, ...],
     iterations: int,
+    keep_acls: bool,
+    delete_acls: bool,
     generate: bool,
     output: str,
     target: Target,
 ) -> None:
-    """Create a user who authenticates with a password."""
+    """Create a user who authenticates with a password.
+
+    If ACLs already allow the name something, such as those of a deleted user, give --keep-acls or
+    --delete-acls.
+    """
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.security import revoking
     from partitions.clients.tools.security.typed_acls import typed_user
 
     name = typed_user(name)
+    if keep_acls and delete_acls:
+        raise Invalid("give --keep-acls or --delete-acls, not both")
     if name in _credentials(target):
         raise AlreadyExists(f"user {name!r} already exists: {hint('quorate user passwd', name)}")
+    inherited = [] if keep_acls else run(target, revoking.allowed_to, name)
+    if inherited and not delete_acls:
+        raise Failed(
+            f"user {name!r} is not created, because it would get the ACLs that are stored for that "
+            f"name: {revoking.summary(inherited)}",
+            "give --keep-acls if they are meant for this user, or --delete-acls",
+        )
     password = _password(generate)
+    if inherited:
+        deleted = run(target, revoking.revoke_from_name, name)
+        note(f"quorate: deleted {counted(len(deleted), 'ACL')}: {revoking.summary(deleted)}")
     wanted = dict.fromkeys(mechanisms or TITLES, iterations)
     _set(target, name, wanted, password)
     _tell(output, name, password, generate)
@@ -123,7 +151,8 @@ def passwd(name: str, generate: bool, output: str, target: Target) -> None:
 def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
     """Delete a user. Its clients are disconnected after a moment.
 
-    ACLs and quotas of the user stay.
+    ACLs and quotas of the user stay. They still apply if the name logs in by other means, such as
+    a certificate or LDAP.
     """
     from partitions.clients.tools.admin.connecting import run
     from partitions.clients.tools.security.users import remove
@@ -134,7 +163,7 @@ def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
     emit_record(output, {"user": name, "outcome": "would be deleted" if dry_run else "deleted"})
     if acls := _acls(target, name):
         note(
-            f"quorate: whoever gets this name next also gets its {acls}, unless you run "
+            f"quorate: the name keeps its {acls}; to take its permissions away, run "
             f"{hint('quorate acl delete', f'User:{name}')}"
         )
 

@@ -157,6 +157,20 @@ class AclFilter(NamedTuple):
         return acl.resource_name == WILDCARD
 
 
+type ResourcePattern = tuple[int, int, str]
+"""The resource type, pattern type and resource name of an ACL."""
+
+
+def covering(pattern: ResourcePattern) -> set[ResourcePattern]:
+    """Return the patterns that match every resource which `pattern` matches, including itself."""
+    kind, _, name = pattern
+    everything = (kind, PatternType.LITERAL, WILDCARD)
+    if pattern == everything:
+        return {pattern}
+    prefixes = [(kind, PatternType.PREFIXED, name[: end + 1]) for end in range(len(name))]
+    return {pattern, everything, *prefixes}
+
+
 def network_of(host: str) -> Network | None:
     """Parse an ACL's host, which is an IP address or a range such as `10.0.0.0/8`; else return
     None.

@@ -56,8 +56,8 @@ def cluster(quorate, quiet, monkeypatch):
     for words in (
         "topic alter t -c retention.ms=7d",
         "group reset-offsets g --topic t --to-offset 1 --execute",
-        "acl create alice --produce t",
         "user create alice --generate",
+        "acl create alice --produce t",
         "broker drain 4 --undo",
     ):
         assert quorate(*words.split()).code == 0

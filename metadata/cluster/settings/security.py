@@ -29,6 +29,7 @@ from metadata.cluster.settings.definition import (
 
 TLS_VERSIONS: Final = ("TLSv1.2", "TLSv1.3")
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
+ALLOW_EVERYONE: Final = "allow.everyone.if.no.acl.found"
 AUTHORIZER: Final = "authorizer.class.name"
 SHARED_NAMES: Final = "unsafe.shared.user.names"
 AUTHORIZERS: Final = (
@@ -420,7 +421,7 @@ AUTHORIZATION: Final = (
         kafka=False,
     ),
     ConfigDef(
-        "allow.everyone.if.no.acl.found",
+        ALLOW_EVERYONE,
         boolean(default=False),
         "Whether everybody may access a resource that has no ACLs.",
     ),

@@ -18,10 +18,10 @@ from metadata.cluster.acls import (
     PatternType,
     network_of,
 )
+from metadata.cluster.settings.security import ALLOW_EVERYONE
 from partitions.clients.copy.entries import EVERYBODY, acl_name, may_be_anybody
 from partitions.clients.copy.model import AclBinding
 
-ALLOW_EVERYONE: Final = "allow.everyone.if.no.acl.found"
 OR_FLAG: Final = "or add --allow-unprotected"
 
 

@@ -49,7 +49,7 @@ def test_copies_keep_both_spellings_and_warn_of_a_target_without_groups(quorate,
         site = LiveSite(quorate, broker, folder)
         site.admin("acl create Group:x --deny --produce t", "acl create User:Group:x --produce t")
         site.admin("topic create t", f"backup create {tmp_path / 'backup'}")
-        site.admin("acl delete Group:x", "topic delete t")
+        site.admin("acl delete Group:x --all", "topic delete t")
         restored = site.command(f"backup restore {tmp_path / 'backup'}")
         assert restored.code == 0 and IGNORED in restored.err, restored
         assert principals(site, "acl list") == ["Group:x", "User:Group:x"]

@@ -61,4 +61,4 @@ def test_each_resource_gets_the_operations_that_it_has(site):
 def test_the_acls_that_outlive_a_user_are_named(site):
     site.admin("user create ' bob' --generate --iterations 4096", "acl create bob --produce t")
     assert "`quorate acl delete User:bob`" in site.command("user delete bob").err
-    assert "has the 1 ACL" in site.command("user create bob --generate --iterations 4096").err
+    assert "has the 1 ACL" in site.command("user create bob --generate --keep-acls").err

@@ -19,7 +19,7 @@ from metadata.cluster.acls import (
 )
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism
 from partitions.clients.tools.errors import Denied
-from partitions.clients.tools.security import acls, quotas, users
+from partitions.clients.tools.security import acls, quotas, revoking, users
 from partitions.clients.tools.security.collector import ignored_groups
 from partitions.clients.tools.security.typed_acls import EVERYBODY, typed_acl, typed_user
 from partitions.clients.tools.words import counted
@@ -55,14 +55,24 @@ async def list_users(visit: Visit) -> Data:
 
 @routes.action("/users")
 async def create_user(visit: Visit) -> Done:
-    """Create a user with credentials for both SCRAM mechanisms."""
+    """Create a user with credentials for both SCRAM mechanisms. If ACLs already allow the name
+    something, the field `acls` must say whether to keep or to delete them."""
     name = typed_user(forms.new_name(visit, "name", "user"))
     password = forms.required(visit, "password", "a password")
     if name in await users.credentials(visit.client):
         raise ViewRefused(f"User {name} already exists.", 409)
+    choice, text = forms.choice(visit, "acls", ("", "keep", "delete")), f"User {name} is created."
+    if choice != "keep" and (inherited := await revoking.allowed_to(visit.client, name)):
+        if not choice:
+            raise ViewRefused(
+                f"User {name} would get the ACLs that are stored for that name: "
+                f"{revoking.summary(inherited)}. Choose whether to keep or to delete them.",
+                409,
+            )
+        deleted = await revoking.revoke_from_name(visit.client, name)
+        text += f" The name has lost {counted(len(deleted), 'ACL')}."
     wanted = {each.title: ITERATIONS_USUAL for each in ScramMechanism}
     await users.set_password(visit.client, name, wanted, password)
-    text = f"User {name} is created."
     if count := await acls.count_of_user(visit.client, name):
         text += f" It has the {counted(count, 'ACL')} stored for that name."
     return Done(text, url("/users"))
@@ -88,7 +98,10 @@ async def change_password(visit: Visit, user: str) -> Done:
 async def delete_user(visit: Visit, user: str) -> Done:
     """Delete a user's SCRAM credentials. The user's ACLs and quotas remain."""
     await users.remove(visit.client, user, await _mechanisms(visit, user))
-    return Done(f"User {user} is deleted.", url("/users"))
+    text = f"User {user} is deleted."
+    if count := await acls.count_of_user(visit.client, user):
+        text += f" The name keeps its {counted(count, 'ACL')}."
+    return Done(text, url("/users"))
 
 
 # --- ACLs

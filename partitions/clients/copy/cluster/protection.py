@@ -6,11 +6,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from metadata.cluster.acls import AclPermission
+from metadata.cluster.settings.security import ALLOW_EVERYONE
 from partitions.clients.copy import entries
 from partitions.clients.copy.cluster import describing
 from partitions.clients.copy.cluster.journal import OPENED, MirrorJournal
 from partitions.clients.copy.exposure import (
-    ALLOW_EVERYONE,
     OR_FLAG,
     TargetAccess,
     TopicAcls,

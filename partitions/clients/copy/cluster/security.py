@@ -9,7 +9,13 @@ from typing import Final
 
 from msgspec.structs import asdict, astuple
 
-from metadata.cluster.acls import WILDCARD, Acl, AclFilter, AclPermission, PatternType
+from metadata.cluster.acls import (
+    Acl,
+    AclFilter,
+    AclPermission,
+    ResourcePattern,
+    covering,
+)
 from metadata.cluster.decisions.acls import ACLS_MAX, TOO_MANY_ACLS, acl_fault
 from partitions.clients.copy import entries
 from partitions.clients.copy.entries import ClusterEntry
@@ -32,7 +38,6 @@ _STILL_NEEDED: Final = (
     "another ACL for its resource was refused, so clients could gain access without this one"
 )
 
-_Pattern = tuple[int, int, str]
 """An ACL's resource type, pattern type and resource name."""
 
 
@@ -168,27 +173,20 @@ def still_needed(
     cluster, including the `removals`.
     """
     refused_patterns = {_pattern(acl) for acl in refused}
-    wider_than_refused = {pattern for acl in refused for pattern in _covering(acl)}
+    wider_than_refused = {pattern for acl in refused for pattern in covering(_pattern(acl))}
     affected = [
         acl
         for acl in sorted(removals)
-        if _pattern(acl) in wider_than_refused or refused_patterns & _covering(acl)
+        if _pattern(acl) in wider_than_refused or refused_patterns & covering(_pattern(acl))
     ]
     needed = {acl for acl in affected if acl.permission == AclPermission.DENY}
     remaining = {_pattern(acl) for acl in ({*stored} - {*removals}) | needed}
     for acl in affected:
-        if not remaining & _covering(acl):
+        if not remaining & covering(_pattern(acl)):
             needed.add(acl)
             remaining.add(_pattern(acl))
     return needed
 
 
-def _pattern(acl: AclBinding) -> _Pattern:
+def _pattern(acl: AclBinding) -> ResourcePattern:
     return acl.resource_type, acl.pattern_type, acl.resource_name
-
-
-def _covering(acl: AclBinding) -> set[_Pattern]:
-    """Return the patterns that match every resource to which this ACL applies."""
-    kind, name = acl.resource_type, acl.resource_name
-    prefixes = [(kind, PatternType.PREFIXED, name[: end + 1]) for end in range(len(name))]
-    return {_pattern(acl), (kind, PatternType.LITERAL, WILDCARD), *prefixes}

@@ -286,7 +286,7 @@ def _users_named_like_groups(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             f"ACLs name a user where a group was probably meant: {_some(named)}",
             "`quorate acl create Group:NAME` creates them for the group, and `quorate acl delete "
-            "User:Group:NAME` removes these",
+            "User:Group:NAME --all` removes these",
         )
 
 

@@ -647,6 +647,18 @@ async def test_a_queue_with_hidden_settings_is_not_called_missing(secure):
         assert "you lack the permission DESCRIBE_CONFIGS" in (await secure.get(path)).text
 
 
+async def test_a_new_user_gets_the_acls_of_its_name_only_by_choice(secure):
+    await secure.log_in("admin")
+    await allow(secure.client, "alex", AclOperation.READ, AclResourceType.TOPIC, "salaries")
+    new = {"name": "alex", "password": "secret"}
+    assert "topic:salaries" in await refused(secure, "/users", **new)
+    assert "has the 1 ACL" in await done(secure, "/users", **new, acls="keep")
+    await done(secure, "/users/alex/password", password="other")
+    assert "keeps its 1 ACL" in await done(secure, "/users/alex/delete", confirm="alex")
+    assert "lost 1 ACL" in await done(secure, "/users", **new, acls="delete")
+    assert (await secure.data("/rules?user=alex"))["rules"]["rows"] == []
+
+
 async def test_an_acl_for_a_group(secure):
     await secure.log_in("admin")
     acl = {"principal": "Group:a", "operation": "read", "resource": "topic", "name": "t"}

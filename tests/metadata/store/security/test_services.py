@@ -8,6 +8,7 @@ from structlog.testing import capture_logs
 from metadata.rpc import RpcAnswer
 from metadata.store.auth import authenticator, changes, passwords, restart
 from metadata.store.auth.changes import ChangeAuth
+from metadata.store.auth.guests import UNAVAILABLE
 from metadata.store.auth.passwords import Hashing
 from metadata.store.errors import (
     InvalidRequest,
