@@ -181,7 +181,7 @@ TABLE = {
         Row("broker loggers", SETTINGS),
         Row("broker loggers LEVELS", SET),
         Row("client list", SEE),
-        Row("log dirs", SEE),
+        Row("log dirs", SEE, lists=TOPICS),
         Row("debug bundle", f"{SEE}, {SETTINGS}"),
     ),
     "Backups and mirrors": (
