@@ -226,6 +226,7 @@ def delivered(services, group=GROUP):
 def test_an_added_partition_counts_as_lag_and_is_read_from_its_start(at_latest):
     add_partition(at_latest)
     fail_over(at_latest)
+    at_latest.connected.clear()  # The fake follower would never tell where its log starts.
     assert offsets(at_latest) == {("t", 1): (0, 3)}
     assert delivered(at_latest) == [[], [(0, 2)]]
 

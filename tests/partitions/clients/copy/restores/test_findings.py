@@ -121,7 +121,10 @@ NOT_COMPARED = {
         "delay_states": "they advance; a restore between two points warns of repeated deliveries",
         "is_bound": "the earlier one is restored; the deletion of the target is reported",
     },
-    CopiedGroup: {"queue_topics": "the earlier ones are restored, and those of new topics"},
+    CopiedGroup: {
+        "queue_topics": "the earlier ones are restored, and those of new topics",
+        "starts": "the earlier ones are restored, and those of new or empty partitions",
+    },
     CopiedOffset: {"metadata": "it belongs to the offset", "done": "it advances with the offset"},
     OffsetSpan: {"start": "it advances by retention", "end": "the time decides the restored end"},
 }
