@@ -45,6 +45,8 @@ class _Reading:
     """The group must get all records of the partitions `whole`, and of those from this one on."""
     commits: dict[int, int] = field(default_factory=dict)
     perhaps_expired: set[int] = field(default_factory=set)
+    old: set[int] = field(default_factory=set)
+    """The partitions whose commits expire as soon as the member no longer subscribes."""
     has_unread_records: bool = False
     """Whether the member has subscribed while one of those partitions had a record."""
     limit: _Limit | None = None
@@ -130,11 +132,12 @@ class GroupModel:
         for group in self.groups.values():
             self._look(group)
             group.new_topics.clear()
-            for name, reading in group.readings.items():
-                if is_long and self._offsets_expire and not group.reads(name):
-                    reading.perhaps_expired = set(reading.commits)
+            for reading in group.readings.values():
+                if is_long and self._offsets_expire:
+                    reading.old = set(reading.commits)
                 if reading.limit is not None:
                     reading.limit.has_waited = True
+            self._look(group)
             for name, reading in group.readings.items():
                 is_kept = (group.reads(name) or group.is_paused) and not reading.has_unread_records
                 if not (reading.has_commit or is_kept):
@@ -187,6 +190,7 @@ class GroupModel:
         reading = self.groups[name].readings[topic]
         reading.commits[partition] = reading.floors[partition] = offset
         reading.perhaps_expired.discard(partition)
+        reading.old.discard(partition)
         reading.limit = None
 
     def delete_offsets(self, name: str, topic: str, partitions: Collection[int]) -> None:
@@ -233,6 +237,10 @@ class GroupModel:
 
     def _look(self, group: ModelledGroup) -> None:
         """Apply what a coordinator may notice at any time."""
+        for name, reading in group.readings.items():
+            if not group.reads(name) and reading.old - reading.perhaps_expired:
+                reading.perhaps_expired |= reading.old
+                self._doubt_uncommitted(group)
         for name, reading in group.readings.items():
             ends = self.ends[name]
             if group.reads(name):
