@@ -143,7 +143,7 @@ class LostMarkers:
             return None
         owners = set()
         for damage, header in zip(gap.damages, headers, strict=True):
-            is_control = header.control or (header.transactional and header.base_sequence == -1)
+            is_control = header.control or (header.transactional and header.base_sequence < 0)
             if damage.size == _MARKER_BYTES and is_control:
                 fitting = (each for each in self._open if _fits(damage.head, each))
                 owners.add(next(fitting, header.producer_id))

@@ -471,6 +471,7 @@ class PartitionReplica:
             producer_id=end.producer_id,
             producer_epoch=end.producer_epoch,
             timestamp=now_ms,
+            number=end.number,
         )
         self._write(marker, parse_header(marker), now_ms, wanted, on_done, end.coordinator_epoch)
 

@@ -3,6 +3,10 @@
 
     key    version int16 (0), type int16
     value  version int16 (0), coordinator epoch int32
+
+Without KIP-890, the transactions of a producer share an epoch. So that a backup can tell which
+markers belong together, quorate's have the transaction's *number* within that epoch. A marker has
+no sequence, which any negative value means, so its base sequence is -1 minus the number.
 """
 
 import struct
@@ -23,6 +27,7 @@ from raftlog.types import Buffer
 _KEY = struct.Struct(">hh")
 _VALUE = struct.Struct(">hi")
 _CONTROL_BYTES_MAX = 4096
+TRANSACTION_NUMBER_MAX = 2**31 - 1
 
 
 class ControlType(IntEnum):
@@ -57,18 +62,25 @@ def build_end_txn_marker(
     producer_id: int,
     producer_epoch: int,
     timestamp: int,
+    number: int = 0,
 ) -> bytearray:
     """Build the control batch for a transaction marker, which takes one offset. `timestamp` is in
-    milliseconds since 1970."""
+    milliseconds since 1970, and `number` is the transaction's, or 0."""
     record = Record(key=_KEY.pack(0, marker.type), value=_VALUE.pack(0, marker.coordinator_epoch))
     return build_batch(
         [record],
         base_timestamp=timestamp,
         producer_id=producer_id,
         producer_epoch=producer_epoch,
+        base_sequence=-1 - number,
         transactional=True,
         control=True,
     )
+
+
+def transaction_number(marker: BatchHeader) -> int:
+    """Return the number of a marker's transaction, or 0 if it has none, as in Apache Kafka."""
+    return max(0, -1 - marker.base_sequence)
 
 
 def parse_end_txn_marker(batch: Buffer) -> EndTxnMarker | None:

@@ -33,6 +33,7 @@ from partitions.broker.storage import TransactionEnd
 from partitions.broker.storage.histories import last_rewind
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import last_values
+from partitions.protocol.records.control import TRANSACTION_NUMBER_MAX
 from raftlog.deadlines import Deadlines
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
@@ -259,12 +260,15 @@ class TransactionCoordinator(PartitionCoordinator):
 
     def _send_markers(self, name: str, current: Transaction) -> None:
         self._connections.ended(current)
+        epoch_is_new = current.version >= BUMPS_EPOCH
+        is_numbered = not epoch_is_new and current.number <= TRANSACTION_NUMBER_MAX
         end = TransactionEnd(
             current.producer_id,
             current.epoch,
             self.epoch,
             current.commits,
-            current.version >= BUMPS_EPOCH,
+            epoch_is_new,
+            current.number if is_numbered else 0,
         )
         done = self.guard.callback(partial(self._marked, name, current))
         self._markers.send(end, current.partitions, done, self._is_active)

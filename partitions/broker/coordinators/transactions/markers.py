@@ -6,6 +6,9 @@ Brokers use this internal RPC, which returns an error code for each partition of
     end_transactions  [[producer id, epoch, coordinator epoch, commits, epoch is new,
                         [[topic, partition], ...]], ...]  ->  [[error, ...], ...]
 
+From feature level 13 on, they use `end_numbered_transactions`, which has each transaction's number
+before its partitions.
+
 The markers of one iteration of the event loop go to a broker in one request. A failed marker is
 retried when leaders change, or after a pause. So is an unanswered one whose partition has got
 another leader. The sender stops when its coordinator is closed: the next coordinator sends all
@@ -16,6 +19,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any
 
+from metadata.cluster.feature_levels import NUMBERED_MARKERS
 from metadata.cluster.image import MetadataImage
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.broker.coordinators.groups.coordinators import GroupCoordinators
@@ -26,6 +30,7 @@ from partitions.broker.replicas.interface import AppendOutcome, Replica
 from partitions.broker.storage import TransactionEnd
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
+from partitions.protocol.records.control import TRANSACTION_NUMBER_MAX
 from raftlog.cbor_schema import BOOL, Int, Items, OneOf, Text, tuple_of
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor, Timer
@@ -33,6 +38,7 @@ from raftlog.time_slices import slices
 from raftlog.types import ReplicaId
 
 OPERATION = "end_transactions"
+NUMBERED_OPERATION = "end_numbered_transactions"
 TIMEOUT_US = 10_000_000
 MARKERS_MAX = 10_000
 """One request to a broker carries at most this many markers."""
@@ -40,15 +46,16 @@ AGAIN_US = 500_000
 """If a transaction marker could not be written, it is sent again after this delay, or earlier if a
 partition's leader changes."""
 PARTITION = tuple_of(topic=Text(249), partition=Int(0))
-_END = tuple_of(
-    producer_id=Int(0),
-    producer_epoch=Int(0),
-    coordinator_epoch=Int(0),
-    commits=BOOL,
-    epoch_is_new=BOOL,
-    partitions=Items(PARTITION, low=1, high=MARKERS_MAX),
-)
-_ENDS = Items(_END, low=1, high=MARKERS_MAX)
+_FIELDS: dict[str, Any] = {
+    "producer_id": Int(0),
+    "producer_epoch": Int(0),
+    "coordinator_epoch": Int(0),
+    "commits": BOOL,
+    "epoch_is_new": BOOL,
+}
+_PARTITIONS = Items(PARTITION, low=1, high=MARKERS_MAX)
+_END = tuple_of(**_FIELDS, partitions=_PARTITIONS)
+_NUMBERED_END = tuple_of(**_FIELDS, number=Int(0, TRANSACTION_NUMBER_MAX), partitions=_PARTITIONS)
 _ERRORS = Items(Items(OneOf(ErrorCode), high=MARKERS_MAX), high=MARKERS_MAX)
 _WRITTEN = (ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_EPOCH)
 """If a partition's leader returns either of these codes, the transaction marker need not be sent
@@ -159,9 +166,14 @@ class MarkerSender:
                 self._ask(node, some)
 
     def _ask(self, node: int, parts: list[Part]) -> None:
-        ends = [[*task.end, list(map(list, partitions))] for task, partitions in parts]
+        is_numbered = self._image().feature_level >= NUMBERED_MARKERS
+        operation = NUMBERED_OPERATION if is_numbered else OPERATION
+        ends = [
+            [*(task.end if is_numbered else task.end[: len(_FIELDS)]), list(map(list, partitions))]
+            for task, partitions in parts
+        ]
         answered = partial(self._answered, parts)
-        self._rpc.call(node, OPERATION, ends, answered, TIMEOUT_US, answer=_ERRORS)
+        self._rpc.call(node, operation, ends, answered, TIMEOUT_US, answer=_ERRORS)
 
     def _by_leader(self, task: _Task) -> dict[int, list[TopicPartition]]:
         """Group the partitions that still need the marker by their leader's broker. Those without a
@@ -275,8 +287,9 @@ class MarkerWriter:
         self._groups = groups
 
     def serve(self, rpc: Rpc) -> None:
-        """Register the call with which coordinators send their markers to this broker."""
-        rpc.serve(OPERATION, _ENDS, self._serve)
+        """Register the calls with which coordinators send their markers to this broker."""
+        for operation, end in (OPERATION, _END), (NUMBERED_OPERATION, _NUMBERED_END):
+            rpc.serve(operation, Items(end, low=1, high=MARKERS_MAX), self._serve)
 
     def _serve(self, sender: ReplicaId, ends: Any, on_answer: OnAnswer) -> None:
         results = [[int(ErrorCode.REQUEST_TIMED_OUT)] * len(partitions) for *_, partitions in ends]

@@ -14,7 +14,7 @@ from partitions.protocol.wire import transaction_records as schema
 
 _WRITTEN = 1
 _KEY_VERSION = bytes(2)
-_OVERHEAD_BYTES = 100
+_OVERHEAD_BYTES = 110
 _PARTITION_BYTES = 8
 """A partition takes at most this many bytes in a transaction's record, not counting its topic's
 name."""
@@ -65,6 +65,7 @@ def encode_value(value: Transaction | None) -> bytes | None:
         client_version=value.version,
         last_epoch=value.last_epoch,
         coordinators=sorted(value.coordinators) or None,
+        number=value.number,
     )
     return encode_data(record, _WRITTEN)
 
@@ -103,4 +104,5 @@ def _decode_value(data: bytes) -> Transaction:
         value.client_version,
         value.last_epoch,
         frozenset(value.coordinators or ()),
+        value.number,
     )

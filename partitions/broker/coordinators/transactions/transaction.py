@@ -66,6 +66,8 @@ class Transaction(NamedTuple):
     coordinators: frozenset[int] = frozenset()
     """The brokers that have served this producer epoch, and so may hold a delayed EndTxn of it
     (`connections`). Empty if they are unknown, as in the records of releases before 0.14.0."""
+    number: int = 0
+    """Counts the transactions since InitProducerId. The markers carry it, for backups."""
 
     def may_have_had_coordinator(self, node: int) -> bool:
         return not self.coordinators or node in self.coordinators
@@ -203,6 +205,7 @@ def add_partitions(
         return known._replace(
             status=TransactionStatus.ONGOING,
             partitions=partitions,
+            number=known.number + 1,
             started_ms=now_ms,
             updated_ms=now_ms,
         )

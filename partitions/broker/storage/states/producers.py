@@ -72,6 +72,8 @@ class TransactionEnd(NamedTuple):
     epoch_is_new: bool = False
     """Whether `producer_epoch` is higher than that of the transaction's records (KIP-890). The
     marker then cannot end a later transaction."""
+    number: int = 0
+    """The transaction's number among those of its producer epoch, or 0."""
 
 
 class BatchAccepted(NamedTuple):

@@ -16,6 +16,7 @@ class TransactionValue(Message):
     client_version: int = ...  # 1-1
     last_epoch: int = ...  # 1-1
     coordinators: Sequence[int] | None = ...  # 1-1
+    number: int = ...  # 1-1
 
 class TopicPartitions(Message):
     topic: str = ...
