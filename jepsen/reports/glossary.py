@@ -118,6 +118,7 @@ MEANINGS: Final = {
     # simulations, which look inside the brokers
     "accepted-copy": "a broker let in a copy of a peer that was still running",
     "blocked-loop": "a broker's event loop waited for a read from the disk",
+    "split-transaction": "a restore has a part of a transaction, or lacks an acknowledged one",
     "changed-after-promotion": "a mirror changed something that a promoted topic depends on",
     "divergent-replicas": "the replicas of a partition differ",
     "failed-rejoin": "a member that joined its group again was refused, or got no partitions",

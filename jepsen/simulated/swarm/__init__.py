@@ -12,7 +12,8 @@ and an idle period. Start reading at `jepsen.simulated.draw`, then `run`.
   internal state. `old_groups` runs groups whose counters `old_age` has moved close to their ends.
 - What operators run: `commands` checks health and moves replicas, `recovering` forces a recovery,
   and `stop_hooks` asks whether brokers may stop. `copying` mirrors the cluster and `backups` backs
-  it up; `copied_state` and `promoted_side` check the copies.
+  it up; `copied_state` and `promoted_side` check the copies. `bank_backups` restores a
+  running `bank` to several times.
 - After the storm: `lone_faults` injects single faults, `indexes` corrupts indexes, `retries`
   repeats a batch at a replica that has truncated it, and `staging` starts a second cluster from
   copies of the disks.

@@ -4,8 +4,10 @@ cluster."""
 
 from collections.abc import Sequence
 from functools import partial
+from random import Random
 
 from jepsen.simulated.swarm import copied_state
+from jepsen.simulated.swarm.bank_backups import BankBackups
 from jepsen.simulated.swarm.copying import CLOCK_ERRORS_MS, READ, Copying, Work
 from partitions.clients.copy.backup import pruning, verification
 from partitions.clients.copy.backup.encryption import Passphrase
@@ -27,13 +29,17 @@ class Backups(Copying):
     second cluster.
 
     Each completed backup (recovery point) must have all its objects in the object store at all
-    times. The cluster restored from the last one must equal the source.
+    times. The cluster restored from the last one must equal the source. A bank has a backup of its
+    own, of which some points and times are restored.
     """
 
     async def prepare(self) -> None:
         await super().prepare()
         # All commands share it, because deriving its key is slow on purpose.
         self._passphrase = Passphrase("of the swarm", self._random.randbytes)
+        random = Random(self._random.random())
+        self._bank = BankBackups(self._source, random, self._findings, pause_s=0.08)
+        await self._bank.bank.create(3)
 
     async def follow(self) -> None:
         async def repeat(work: Work, pause_s_max: float) -> None:
@@ -42,7 +48,9 @@ class Backups(Copying):
                 await self._context.pause(self._random.uniform(0, pause_s_max))
 
         works = (self._copy, 1), (self._copy, 2), (self._prune, 1), (self._verify, 4)
-        await self._old.network.gather([*[repeat(*each) for each in works], self._change_access()])
+        bank = self._bank.work(2, lambda: self._context.healed, killed_share=0.3)
+        backups = [repeat(*each) for each in works]
+        await self._old.network.gather([*backups, *bank, self._change_access()])
 
     async def _copy(self, command: SimCommand) -> bool:
         command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
@@ -122,3 +130,4 @@ class Backups(Copying):
         if is_whole:
             await self._compare_group(1)
             await copied_state.compare_access(self._old, self._new, self._findings)
+        await self._bank.check(self._target, 3, trusts_clocks="clock" not in self._context.planned)

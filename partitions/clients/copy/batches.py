@@ -5,18 +5,28 @@ from typing import Final
 
 from crc32c import crc32c
 
-from partitions.clients.copy.model import CopyChunk, CopyFaultCause, CopyFaultKind
+from partitions.clients.copy.model import (
+    CommitMarker,
+    CopyChunk,
+    CopyFaultCause,
+    CopyFaultKind,
+    TransactionPart,
+)
 from partitions.clients.kafka import Client, ClientError, TopicPartition, offsets, results
 from partitions.clients.kafka.records import aborted_in, fetch
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import (
     HEADER_BYTES,
+    BatchHeader,
+    ControlType,
     crc_matches,
+    parse_end_txn_marker,
     parse_header,
     whole,
     with_visibility,
 )
+from partitions.protocol.records.control import transaction_number
 from partitions.protocol.records.header import MAX_TIMESTAMP_AT
 from partitions.protocol.records.imported import cut_batch
 from raftlog.types import Buffer
@@ -36,6 +46,7 @@ def chunk_of(
     """
     kept: list[Buffer] = []
     times: list[int] = []
+    parts = _Parts()
     at, is_compacted, last = start, False, None
     for header, batch, is_visible in with_visibility(records, aborted):
         after = header.next_offset
@@ -54,12 +65,48 @@ def chunk_of(
             if part := batch if is_inside else cut_batch(header, batch, start, end):
                 kept.append(part)
                 times.append(header.max_timestamp)
+                if header.transactional:
+                    parts.add_records(header, max(start, header.base_offset), min(after, end))
+        elif header.control and (marker := commit_marker(header, batch)):
+            parts.add_marker(header.producer_id, marker)
         at, epoch, last = min(after, end), header.leader_epoch, batch
         if at == end:
             break
     extremes = (min(times), max(times)) if times else (-1, -1)
     last_batch = None if last is None else last_batch_of(last, at)
-    return CopyChunk(start, at, b"".join(kept), epoch, is_compacted, extremes, last_batch)
+    batches = b"".join(kept)
+    return CopyChunk(start, at, batches, epoch, is_compacted, extremes, last_batch, parts.all())
+
+
+def commit_marker(header: BatchHeader, batch: Buffer) -> CommitMarker | None:
+    """Return what a control batch says, if it commits a transaction. Raises KafkaError."""
+    marker = parse_end_txn_marker(batch)
+    if marker is None or marker.type is not ControlType.COMMIT or header.producer_id < 0:
+        return None
+    number = transaction_number(header)
+    return CommitMarker(header.base_offset, header.producer_epoch, number, header.max_timestamp)
+
+
+class _Parts:
+    """Collects the committed transactions in consecutive batches."""
+
+    def __init__(self) -> None:
+        self._marked: list[TransactionPart] = []
+        self._unmarked: dict[int, tuple[int, int, int, int]] = {}
+        """The epoch, start, end and first timestamp of each producer's latest records."""
+
+    def add_records(self, header: BatchHeader, start: int, end: int) -> None:
+        first = header.producer_epoch, start, end, header.max_timestamp
+        epoch, start, _, start_ms = self._unmarked.get(header.producer_id, first)
+        self._unmarked[header.producer_id] = epoch, start, end, start_ms
+
+    def add_marker(self, producer: int, marker: CommitMarker) -> None:
+        records = self._unmarked.pop(producer, None) or (-1, marker.offset, marker.offset, -1)
+        self._marked.append(TransactionPart(producer, *records, marker))
+
+    def all(self) -> Sequence[TransactionPart]:
+        unmarked = [TransactionPart(producer, *own) for producer, own in self._unmarked.items()]
+        return (*self._marked, *unmarked)
 
 
 def fetched_chunk(

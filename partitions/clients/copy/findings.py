@@ -118,6 +118,10 @@ class FindingKind(Enum):
         "transaction held back, so other transactions may be restored only in part; a recovery "
         "point from after its end has them"
     )
+    SPLIT_TRANSACTION = (
+        "transactions near that time, or their groups' offsets, may be restored only in part, "
+        "because {why}"
+    )
     GAP = "{subject}-{partition}: the backup does not have {offsets}"
     MAY_END_EARLY = "{subject}-{partition} may end too early: {damage}"
     NOT_CONTINUED = (

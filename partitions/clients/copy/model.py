@@ -1,7 +1,7 @@
 """Defines the data types, errors and interfaces that a copy's source and target share. The structs
 are also stored in backups, as JSON."""
 
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple, Protocol
@@ -357,6 +357,52 @@ class WantedRange(NamedTuple):
     end: int
 
 
+class CommitMarker(Struct, frozen=True, array_like=True):
+    """The marker that has committed a transaction in one partition."""
+
+    offset: int
+    epoch: int
+    """The producer's epoch. With KIP-890, it is higher than that of the transaction's records."""
+    number: int
+    """The transaction's number within the epoch, or 0."""
+    time_ms: int
+
+
+class TransactionPart(Struct, frozen=True, array_like=True):
+    """What a range of a partition has of one committed transaction."""
+
+    producer: int
+    epoch: int
+    start: int
+    end: int
+    """The offsets of its records lie between `start` and this. Both are equal if it has none."""
+    start_ms: int
+    """The timestamp of its first batch."""
+    marker: CommitMarker | None = None
+    """None if the marker lies beyond the range."""
+
+
+class LoggedCommit(Struct, frozen=True, array_like=True):
+    """A record of `__consumer_offsets`. One outside of a transaction has the producer id -1, and is
+    its own marker."""
+
+    log_partition: int
+    part: TransactionPart
+    group: str
+    offset: CopiedOffset
+    """Its offset is -1 if it was deleted."""
+    follows_gap: bool
+    """Whether compaction may have removed a commit between this one and the last of its offset."""
+
+
+class LoggedCommits(Struct, frozen=True):
+    """The offsets that transactions have committed in a period, and later changes of these."""
+
+    commits: list[LoggedCommit]
+    is_truncated: bool = False
+    """Whether the oldest ones are left out, because there were too many."""
+
+
 class CopyChunk(NamedTuple):
     """Holds all committed batches of a partition from offset `start` up to, but excluding,
     `end`."""
@@ -374,6 +420,9 @@ class CopyChunk(NamedTuple):
     last_batch: tuple[int, int] | None = None
     """The base offset and content checksum of the last of these batches, or None. The copier later
     looks for that batch in the source, to check that the source was not truncated."""
+    parts: Sequence[TransactionPart] = ()
+    """The transactions of these batches, and of the commit markers between them. Those of one
+    producer are in order."""
 
 
 class CopyFaultKind(StrEnum):

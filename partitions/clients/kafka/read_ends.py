@@ -36,6 +36,7 @@ MARKERS_S: Final = 1.0
 """If no coordinator tells the state of a transaction, as to a user who may not describe it, its
 markers get this long to arrive."""
 SCAN_BYTES: Final = 1024 * 1024
+FIRST_FETCHES: Final = 8
 _PAUSES_S: Final = 0.01, 0.25
 
 
@@ -47,6 +48,8 @@ class ReadEnds(NamedTuple):
     held_back: dict[TopicPartition, int]
     """An offset that the read lacks, for each partition with a final record after its end. A
     partition that could not be searched is here too."""
+    unknown: frozenset[TopicPartition] = frozenset()
+    """The partitions with a transaction after their end whose state no coordinator has told."""
 
 
 async def await_final_records(
@@ -86,21 +89,25 @@ async def await_final_records(
     return ReadEnds(
         {**ends, **{partition: each.end for partition, each in searches.items()}},
         {partition: max(each.final, each.end) for partition, each in left.items()},
+        frozenset(p for p, x in searches.items() if x.has_unknown_state and x.undecided),
     )
 
 
-async def begin_with_final_records(
+async def worth_searching(
     client: Client, ends: Mapping[TopicPartition, int], wanted: Mapping[TopicPartition, range]
 ) -> set[TopicPartition]:
-    """Return the partitions in which the first fetch after `ends` shows a wanted final record.
-    Unlike `await_final_records`, this does not read all of a large open transaction."""
+    """Return the partitions in which a few fetches after `ends` show a wanted final record, or
+    reach the last wanted offset. `await_final_records` would read all of a large open transaction.
+    """
     searches = {
         partition: _Search(wanted[partition], ALL_TIMES, end)
         for partition, end in ends.items()
         if wanted.get(partition) and end < wanted[partition].stop
     }
-    await _scan(client, searches, {p: x.position + 1 for p, x in searches.items()}, lambda: None)
-    return {partition for partition, each in searches.items() if each.is_held_back}
+    for _ in range(FIRST_FETCHES):
+        stops = {p: min(x.position + 1, x.wanted.stop) for p, x in searches.items()}
+        await _scan(client, searches, stops, lambda: None)
+    return {p for p, x in searches.items() if x.is_held_back or x.position >= x.wanted.stop}
 
 
 @dataclass

@@ -166,6 +166,19 @@ async def states_of(client: Client, producers: Collection[int]) -> dict[int, str
     may not describe its transactional id.
     """
     request = wire.list_transactions.ListTransactionsRequest(producer_id_filters=sorted(producers))
+    return await _states(client, request)
+
+
+async def committing(client: Client) -> set[int]:
+    """Return the ids of the producers whose commit lacks markers, with the limits of
+    `states_of`."""
+    request = wire.list_transactions.ListTransactionsRequest(state_filters=[COMMITTING])
+    return set(await _states(client, request))
+
+
+async def _states(
+    client: Client, request: wire.list_transactions.ListTransactionsRequest
+) -> dict[int, str]:
     brokers = sorted(client.routes.brokers.items())
     answers = await client.gather({node: client.send(to, request) for node, to in brokers})
     return {

@@ -221,6 +221,7 @@ def test_delay_topics_are_cancelled_in_retried_and_recovered():
     pytest.fail(f"only this was reached: {checked}")
 
 
+BACKUP = "partitions.clients.copy.backup"
 BACKOFF = "partitions.protocol.redelivery_backoff.RedeliveryBackoff"
 DEAD_LETTERS = "partitions.broker.coordinators.groups.share.dead_letter_batch"
 
@@ -249,6 +250,15 @@ def test_the_promoted_side_is_checked(monkeypatch):
     monkeypatch.setattr("partitions.clients.copy.in_use.InUse.kept", lambda *given: {})
     verdict = simulate(plan_of(2, Draw(activities=("mirror",)))).verdict
     assert list(verdict.anomalies) == ["changed-after-promotion"]
+
+
+@pytest.mark.sim
+@pytest.mark.guard
+def test_restored_transactions_are_checked(monkeypatch):
+    monkeypatch.setattr(f"{BACKUP}.source._only_kept", lambda chunk, kept: chunk.batches)
+    given = Draw(activities=("backup",), steps=(ScheduledFault(1, "kill:one leader", 0.5),))
+    found = (simulate(plan_of(seed, given)).verdict.anomalies for seed in range(10))
+    assert ["split-transaction"] in map(list, found)
 
 
 @pytest.mark.sim

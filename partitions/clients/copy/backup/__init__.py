@@ -29,6 +29,8 @@ Start reading at `layout`, then `repository`, `decisions`, `target` and `pruning
               changes, older_copies and loss_warnings (what a restore may lack),
               planned_groups (offsets), saved_schemas (the registry at a time),
               clients, expiry and own_credentials (checks), restore_result
+    cuts      commit_cuts (records which transactions had committed), stored_parts (reads them),
+              planned_transactions (gathers those near a cut), whole_transactions (selects)
     maintain  pruning, last_copies (what later points leave out), verification,
               summaries (rows of lists)
 """

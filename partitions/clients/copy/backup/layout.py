@@ -15,12 +15,14 @@ from msgspec.structs import replace
 from partitions.clients.copy.model import (
     BackupDamaged,
     ClusterDescription,
+    CommitMarker,
     CopyChunk,
     CopyFault,
     CopyRefused,
     OffsetSpan,
     SourcePartition,
     SourceTopic,
+    TransactionPart,
 )
 from partitions.object_stores.seam import ObjectInfo
 
@@ -52,7 +54,7 @@ _POINT: Final = re.compile(
 )
 _SEGMENT: Final = re.compile(
     rf"{RECORDS}/([0-9a-f]{{32}})/(\d+)_(\d+)/(?:v2/[\d/]{{20}})?"
-    r"(\d{20})_(\d{20})_(-?\d+)_(-?\d+)_(-?\d+)_([0-9a-f]{8})\.log"
+    r"(\d{20})_(\d{20})_(-?\d+)_(-?\d+)_(-?\d+)_([0-9a-f]{8})\.(log|json\.gz)"
 )
 _FILE: Final = re.compile(rf"{FILES}/(?:\d{{15}}|v2/[\d/]{{13}}\d{{12}})_[a-z]+_[0-9a-f]{{8}}")
 _DECISION: Final = re.compile(rf"{DECISIONS}/\d{{12}}_[0-9a-f]{{8}}\.json\.gz")
@@ -121,6 +123,45 @@ class Audited(Struct, frozen=True, array_like=True):
     offset: int = 0
 
 
+class PartitionCut(Struct, frozen=True, array_like=True):
+    """Says which transactions had committed in one partition. The first fields are its ends in
+    `cluster.commit_bounds.EndPasses`."""
+
+    stable: int
+    due: int
+    whole: int
+    markers: dict[int, CommitMarker] = {}
+    """The markers beyond the point's end that commit records before it, by producer id."""
+    is_searched: bool = True
+    """Whether it is known if committed records lie between the end and the high watermark."""
+    is_read: bool = True
+    """Whether the partition has answered in all passes. If not, the ends are an earlier one."""
+
+
+class CommitCut(Struct, frozen=True):
+    """Says which transactions had committed when a recovery point was taken."""
+
+    partitions: dict[str, PartitionCut]
+    """By `name_of`. A partition is left out if all its passes have the point's end."""
+    log: dict[int, PartitionCut]
+    """The partitions of `__consumer_offsets`. There are none if it was not read."""
+    began_ms: int
+    """When the backup began to read the groups' offsets."""
+    has_markers: bool
+    """Whether this cycle or an earlier one has copied a transaction."""
+    is_busy: bool
+    """Whether a transaction may have committed since `began_ms`."""
+    is_log_continued: bool = False
+    """Whether `__consumer_offsets` was read from where an earlier point had stopped."""
+
+
+class SegmentParts(Struct, frozen=True):
+    """The content of the object beside a segment that has transactions."""
+
+    version: int
+    parts: list[TransactionPart]
+
+
 class RecoveryPoint(Struct, frozen=True, kw_only=True):
     """Describes the whole source cluster at one time, and says which segments hold its records."""
 
@@ -140,6 +181,9 @@ class RecoveryPoint(Struct, frozen=True, kw_only=True):
     faults: list[CopyFault] = []
     setbacks: list[Setback] = []
     audited: Audited = Audited()
+    has_transactions: bool | None = None
+    """Whether the source may have had transactions. It is None in points before 0.14.0."""
+    cut: CommitCut | None = None
 
     def partitions(
         self,
@@ -174,6 +218,8 @@ class BackupSegment(NamedTuple):
     """Whether the source had already deleted these offsets at the time to restore, so that only
     `--all-records` restores them. The stored object may then extend beyond `end`, and missing
     offsets do not count as damage."""
+    has_parts: bool = False
+    """Whether the object with `parts_key` exists."""
 
 
 class Owner(NamedTuple):
@@ -309,18 +355,23 @@ def segment_key(folder: str, chunk: CopyChunk) -> str:
     return f"{segment_prefix(folder, chunk.start)}_{chunk.end:020}_{about}.log"
 
 
+def parts_key(key: str) -> str:
+    """Return the key of the `SegmentParts` beside the segment `key`. It sorts just before that."""
+    return key.removesuffix(".log") + ".json.gz"
+
+
 def segment_of(listed: ObjectInfo) -> BackupSegment | None:
     """Parse a listed object's key into a segment, or return None if it is not a segment's key."""
     found = _SEGMENT.fullmatch(listed.key)
-    if found is None:
+    if found is None or found[10] != "log":
         return None
     start, end, epoch, oldest_ms, latest_ms = map(int, found.groups()[3:8])
     return BackupSegment(start, end, epoch, oldest_ms, latest_ms, *listed)
 
 
 def owner_of(key: str) -> Owner | None:
-    """Parse the partition, generation and end offset from a segment's key. Any other key gives
-    None."""
+    """Parse the partition, generation and end offset from the key of a segment or of its parts. Any
+    other key gives None."""
     if (found := _SEGMENT.fullmatch(key)) is None:
         return None
     return Owner(SourcePartition(found[1], int(found[2])), int(found[3]), int(found[5]))

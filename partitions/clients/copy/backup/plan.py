@@ -1,6 +1,7 @@
 """Plans what a restore reads, in stages that each return a frozen value.
 
-`planned_points` selects the recovery points, `cutting` the copies, and this module the offsets.
+`planned_points` selects the recovery points, `cutting` the copies, this module the offsets, and
+`planned_transactions` the transactions near the cut.
 `planned_groups` and `planned_findings` then derive the groups and the findings from the plan.
 """
 
@@ -9,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from heapq import merge
-from itertools import chain, dropwhile
+from itertools import chain, dropwhile, takewhile
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -26,8 +27,14 @@ from partitions.clients.copy.backup.planned_points import (
     RestoreSelection,
     TopicSource,
 )
+from partitions.clients.copy.backup.planned_transactions import (
+    NOTHING,
+    CutPartition,
+    choose_transactions,
+)
 from partitions.clients.copy.backup.repository import Repository, cover
 from partitions.clients.copy.backup.source import absent
+from partitions.clients.copy.backup.whole_transactions import Doubt, InDoubt, Selection
 from partitions.clients.copy.findings import Cure
 from partitions.clients.copy.model import (
     BackupDamaged,
@@ -72,6 +79,9 @@ class RestorePlan:
     ranges: Mapping[SourcePartition, PartitionRange]
     topics: Mapping[str, SourceTopic]
     """The topics as they are restored, with their new names and the offsets to copy."""
+    transactions: Selection = NOTHING
+    doubt: Doubt | None = None
+    """Why a transaction may straddle the cut. No transactions are selected then."""
 
     @property
     def is_cut(self) -> bool:
@@ -125,6 +135,7 @@ async def make_plan(backup: RecoveryPoints, choice: RestoreSelection) -> Restore
     records = await choose_records(backup, points, sources.values(), choice)
     folders: dict[str, tuple[str, ...]] = {}
     ranges: dict[SourcePartition, PartitionRange] = {}
+    partitions: dict[SourcePartition, CutPartition] = {}
     for topic_id, source in sources.items():
         if choice.all_records:
             folders[topic_id] = await repository.folders(f"{layout.RECORDS}/{topic_id}")
@@ -132,9 +143,23 @@ async def make_plan(backup: RecoveryPoints, choice: RestoreSelection) -> Restore
             partial(_range, repository, at, records.holdings[at], folders.get(topic_id, ()), choice)
             for at in source.partitions()
         )
-        ranges.update(zip(source.partitions(), found, strict=True))
+        for at, (own, stored) in zip(source.partitions(), found, strict=True):
+            held, until = records.holdings[at], records.until[topic_id]
+            ranges[at], partitions[at] = (
+                own,
+                CutPartition(source, held, until, stored, own.span.end),
+            )
+    transactions, doubt = NOTHING, None
+    try:
+        transactions = await choose_transactions(backup, partitions, choice.time_ms)
+    except InDoubt as error:
+        doubt = error.doubt
+    for at, kept in transactions.records.items():
+        ranges[at] = _extended(repository, ranges[at], partitions[at], kept.end, choice)
     topics = {topic_id: _as_restored(source, ranges) for topic_id, source in sources.items()}
-    plan = RestorePlan(choice, points, sources, records, folders, ranges, topics)
+    plan = RestorePlan(
+        choice, points, sources, records, folders, ranges, topics, transactions, doubt
+    )
     for name, count in Counter(topic.name for topic in topics.values()).items():
         if count > 1:
             raise CopyRefused(f"two topics would be called {name}: give one another name")
@@ -162,8 +187,8 @@ async def _range(
     held: Holding,
     folders: Iterable[str],
     choice: RestoreSelection,
-) -> PartitionRange:
-    """Choose the offsets to restore of one partition, and the segments that have them.
+) -> tuple[PartitionRange, PackedList[BackupSegment]]:
+    """Choose the offsets to restore of one partition, and return them with all its segments.
 
     For example, the recovery point before the requested time ends at offset 100, and the one after
     it at 150. Everything below 100 is restored, whatever its timestamps. From there the range
@@ -171,7 +196,7 @@ async def _range(
     """
     extra = repository.packed(BackupSegment)
     if (copy := held.copy) is None:
-        return PartitionRange(OffsetSpan(0, 0), extra)
+        return PartitionRange(OffsetSpan(0, 0), extra), extra
     where = f"{held.topic}-{partition.partition}"
     segments = await repository.segments(layout.folder_of(partition, copy.generation))
     start, end, damage = held.start, held.end, None
@@ -183,14 +208,38 @@ async def _range(
         if damage and not choice.skips_damage:
             raise BackupDamaged(f"{where}: {damage.text}")
     chosen = repository.packed(BackupSegment, chain(extra, cover(segments, start, end)))
-    missing = next((each for each in chosen if not each.key and not each.is_extra), None)
+    _require_objects(where, chosen, choice)
+    span = OffsetSpan(extra[0].start if extra else start, end)
+    return PartitionRange(span, chosen, damage.text if damage else ""), segments
+
+
+def _extended(
+    repository: Repository,
+    chosen: PartitionRange,
+    partition: CutPartition,
+    end: int,
+    choice: RestoreSelection,
+) -> PartitionRange:
+    """Return the range, extended to the `end` that its transactions need."""
+    held = partition.held
+    if (end := min(end, held.end)) <= chosen.span.end:
+        return chosen
+    extra = takewhile(lambda each: each.is_extra, chosen.segments)
+    own = cover(partition.segments, held.start, end)
+    segments = repository.packed(BackupSegment, chain(extra, own))
+    _require_objects(held.topic, segments, choice)
+    return chosen._replace(span=OffsetSpan(chosen.span.start, end), segments=segments)
+
+
+def _require_objects(
+    where: str, segments: Iterable[BackupSegment], choice: RestoreSelection
+) -> None:
+    missing = next((each for each in segments if not each.key and not each.is_extra), None)
     if missing and not choice.skips_damage:
         text = absent(missing.start, missing.end).text
         raise BackupDamaged(
             f"{where}: {text}; --skip-damaged restores the rest, or try an earlier --time"
         )
-    span = OffsetSpan(extra[0].start if extra else start, end)
-    return PartitionRange(span, chosen, damage.text if damage else "")
 
 
 async def _deleted_records(

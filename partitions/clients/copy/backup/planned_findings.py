@@ -31,6 +31,8 @@ async def findings_of(backup: history.RecoveryPoints, plan: RestorePlan) -> list
         for partition in source.partitions():
             found += _of_partition(plan, backup.keys, partition)
         found += _of_topic(source)
+    if plan.doubt:
+        found.append(difference(FindingKind.SPLIT_TRANSACTION, why=plan.doubt.value))
     if plan.points.is_early:
         found.append(notice(FindingKind.BACKUP_BEGINS, time=plan.points.base.time))
     found += _left_out(plan, backup.keys[0])

@@ -82,6 +82,36 @@ def _starts(plan: RestorePlan, group: CopiedGroup, ids: Collection[str]) -> dict
     return found
 
 
+def with_commits(
+    plan: RestorePlan, groups: Iterable[CopiedGroup], *, only_first: bool = False
+) -> list[CopiedGroup]:
+    """Return the groups with the offsets that the restored transactions have committed. With
+    `only_first`, offsets that they have already stay."""
+    found = {group.name: group for group in groups}
+    offsets: dict[str, dict[SourcePartition, CopiedOffset]] = {}
+    for (name, at), commit in plan.transactions.commits.items():
+        group, spans = found.get(name, CopiedGroup(name)), plan.topics[at.topic_id].partitions
+        span = spans[at.partition] if at.partition < len(spans) else None
+        if span is None or (group.is_share and group.offsets):
+            continue
+        if name not in offsets:
+            offsets[name] = offsets_in(group, plan.topics)
+        own = offsets[name]
+        if only_first and at in own:
+            continue
+        if commit and commit.offset.offset >= 0:
+            own[at] = replace(commit.offset, offset=min(commit.offset.offset, span.end))
+        elif commit:
+            own.pop(at, None)
+        elif plan.points.is_early and at in own:  # The first point's offset is of a later time.
+            own[at] = CopiedOffset(*at, span.start)
+    for name, own in offsets.items():
+        if own or name in found:
+            group = found.get(name, CopiedGroup(name))
+            found[name] = replace(group, is_share=False, offsets=[*own.values()])
+    return list(found.values())
+
+
 def _in_added_partitions(plan: RestorePlan, ids: Iterable[str]) -> Iterator[CopiedOffset]:
     """Yield a share group's offsets for the partitions that were added after its point. The target
     cannot tell that they were, so without offsets the group would skip their records."""

@@ -16,9 +16,11 @@ from partitions.clients.copy.backup.packed import PackedList, Scratch, batched
 from partitions.clients.copy.model import (
     BackupDamaged,
     BackupMissing,
+    CopyChunk,
     CopyError,
     CopyRefused,
     CopyUnavailable,
+    TransactionPart,
 )
 from partitions.clients.kafka import Network
 from partitions.object_stores.seam import (
@@ -295,6 +297,21 @@ class Repository:
         or corrupt."""
         return layout.decode_point(key, await self.get(key, layout.POINT_BYTES_MAX))
 
+    async def put_segment(self, folder: str, chunk: CopyChunk) -> None:
+        """Store a chunk. Its transactions go first, so that no segment is without them."""
+        key = layout.segment_key(folder, chunk)
+        if chunk.parts:
+            parts = layout.SegmentParts(layout.VERSION, list(chunk.parts))
+            await self.put(layout.parts_key(key), layout.encode(parts))
+        await self.put(key, chunk.batches)
+
+    async def parts(self, segment: BackupSegment) -> list[TransactionPart]:
+        """Read the transactions of a segment that `has_parts`. Raises BackupDamaged. The checksum
+        in the key is the segment's, so gzip's own has to do."""
+        key = layout.parts_key(segment.key)
+        data = await self._retrying(partial(self._objects.get, key, layout.POINT_BYTES_MAX))
+        return layout.decode(key, data, layout.SegmentParts).parts
+
     async def segments(
         self, folder: str, first: int = 0, *, only_nested: bool = False
     ) -> PackedList[BackupSegment]:
@@ -310,8 +327,16 @@ class Repository:
             layout.nested(folder),
         )
 
+        last_key = ""
+
         def visit(page: Sequence[ObjectInfo]) -> None:
-            found = [segment for each in page if (segment := layout.segment_of(each))]
+            nonlocal last_key
+            found = []
+            for listed in page:
+                if segment := layout.segment_of(listed):
+                    has_parts = last_key == layout.parts_key(listed.key)
+                    found.append(segment._replace(has_parts=True) if has_parts else segment)
+                last_key = listed.key
             former.extend([each for each in found if each.key < nested])
             present.extend([each for each in found if each.key > nested])
 

@@ -27,7 +27,7 @@ from partitions.clients.copy.backup.layout import RecoveryPoint
 from partitions.clients.copy.backup.packed import PackedList
 from partitions.clients.copy.backup.plan import RestorePlan, make_plan
 from partitions.clients.copy.backup.planned_findings import findings_of
-from partitions.clients.copy.backup.planned_groups import plan_groups
+from partitions.clients.copy.backup.planned_groups import plan_groups, with_commits
 from partitions.clients.copy.backup.planned_points import RestoreSelection
 from partitions.clients.copy.backup.repository import Repository
 from partitions.clients.copy.backup.restore_result import RestoreResult, restored_topics
@@ -306,6 +306,7 @@ class BackupRestore:
             self._repository,
             replace(self.description, topics=self._closed),
             {at: each.segments for at, each in plan.ranges.items()},
+            kept=plan.transactions.records,
             on_damage=self._damaged if choice.skips_damage else None,
         )
         self.copier = Copier(
@@ -414,8 +415,10 @@ class BackupRestore:
         backup = self._backup = RecoveryPoints(self._repository, keys)
         plan = self.plan = await make_plan(backup, choice)
         groups, about_groups = plan_groups(plan)
-        self.description = plan.description_with(groups)
+        self.description = plan.description_with(with_commits(plan, groups))
         self.reported += await findings_of(backup, plan) + about_groups
+        # The later point has read its groups before its time, so a commit may be ahead of it.
+        groups = with_commits(plan, groups, only_first=True)
         self.reported += await changes.of_plan(self._repository, plan, groups, options.settings)
         if choice.all_records:
             self.reported += await older_copies.of_plan(backup, plan)

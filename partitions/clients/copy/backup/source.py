@@ -7,6 +7,7 @@ from functools import partial
 from partitions.clients.copy.backup.layout import BackupSegment
 from partitions.clients.copy.backup.packed import PackedList
 from partitions.clients.copy.backup.repository import Repository
+from partitions.clients.copy.backup.whole_transactions import KeptRecords
 from partitions.clients.copy.batches import chunk_of
 from partitions.clients.copy.model import (
     BackupDamaged,
@@ -21,7 +22,10 @@ from partitions.clients.copy.model import (
     offsets_text,
 )
 from partitions.protocol.errors import KafkaError
+from partitions.protocol.records import split_batches
+from partitions.protocol.records.imported import cut_batch
 from raftlog.thresholds import threshold
+from raftlog.types import Buffer
 
 CHUNK_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))
 SEGMENTS_MAX = threshold(256, tiny=(1,))
@@ -37,14 +41,17 @@ class BackupSource:
         description: ClusterDescription,
         segments: Mapping[SourcePartition, PackedList[BackupSegment]],
         *,
+        kept: Mapping[SourcePartition, KeptRecords] | None = None,
         on_damage: Callable[[str, str], None] | None = None,
     ) -> None:
         """Prepare to read the stored `segments` for a restore. They must cover each partition's
         offsets in `description`, and one without an object key stands for missing offsets.
+        `kept` says which records to take near the end, where the others leave gaps.
 
         Missing or damaged offsets normally fail the restore of their topic. If `on_damage` is
         given, they are skipped instead, and it gets each range's partition and message.
         """
+        self._kept = kept or {}
         self._on_damage = on_damage
         self._repository = repository
         self._description = description
@@ -98,6 +105,8 @@ class BackupSource:
             if isinstance(result, CopyFaultCause):
                 found.setdefault(partition, result)
             elif partition not in found:
+                if kept := self._kept.get(partition):
+                    result = result._replace(batches=_only_kept(result, kept))
                 parts.setdefault(partition, []).append(result)
         return found | {
             partition: CopyChunk(
@@ -116,6 +125,21 @@ class BackupSource:
         )
         self._on_damage(f"{name}-{topic_partition.partition}", read.text)
         return CopyChunk(read.start, read.end, b"")
+
+
+def _only_kept(chunk: CopyChunk, kept: KeptRecords) -> bytes:
+    if chunk.end <= min([kept.plain_end, *kept.ends.values()]):
+        return chunk.batches
+    batches: list[Buffer] = []
+    for header, batch in split_batches(chunk.batches):
+        end = kept.plain_end
+        if header.transactional:
+            end = kept.ends.get(header.producer_id, end)
+        if header.next_offset <= end:
+            batches.append(batch)
+        elif header.base_offset < end:
+            batches.append(cut_batch(header, batch, header.base_offset, end))
+    return b"".join(batches)
 
 
 async def read_segment(

@@ -7,6 +7,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from partitions.clients.copy.backup import layout
+from partitions.clients.copy.backup.commit_cuts import CutRecorder
 from partitions.clients.copy.backup.cycles import BackupCycles
 from partitions.clients.copy.backup.encryption import Passphrase
 from partitions.clients.copy.backup.files import FileWriter, ReadStore, StoreBackup, no_store
@@ -59,7 +60,9 @@ class BackupTarget:
         self.store_failed = False
         """The last cycle could not read the key-value store."""
         self.gaps = GapFinder()
-        self._repository = repository
+        self.cuts: CutRecorder | None = None
+        """Set if the source is a cluster, whose transactions the points are to record."""
+        self.repository = repository
         self._resumer = BackupResumer(repository, self.cycles)
         self._files = FileWriter(repository, passphrase)
         self._store = store
@@ -85,6 +88,8 @@ class BackupTarget:
         await self._resumer.begin(description, own, self.phase, is_full=self.is_full)
         cycles.has_lost_objects = False
         chosen = self._resumer.start.positions
+        if self.cuts:
+            await self.cuts.begin(description, own, chosen)
         for abandoned in positions.keys() - chosen.keys():
             del positions[abandoned]
         positions.update(chosen)
@@ -103,7 +108,7 @@ class BackupTarget:
 
     def read_back(self, partition: SourcePartition, position: CopyPosition) -> Read:
         """Return a function that reads batches back from the partition's copy in the backup."""
-        return BackupTail(self._repository, layout.folder_of(partition, position.generation)).read
+        return BackupTail(self.repository, layout.folder_of(partition, position.generation)).read
 
     async def write(
         self,
@@ -115,13 +120,15 @@ class BackupTarget:
 
         async def put(partition: SourcePartition, chunk: CopyChunk) -> None:
             folder = layout.folder_of(partition, positions[partition].generation)
-            await self._repository.put(layout.segment_key(folder, chunk), chunk.batches)
+            await self.repository.put_segment(folder, chunk)
+            if self.cuts:
+                self.cuts.take(partition, chunk.parts)
             self.gaps.count_stored(partition, len(chunk.batches))
 
         refused = {
             partition: cause for partition, chunk in chunks.items() if (cause := _refusal(chunk))
         }
-        await self._repository.each(
+        await self.repository.each(
             partial(put, partition, chunk)
             for partition, chunk in chunks.items()
             if chunk.end > chunk.start and partition not in refused
@@ -146,7 +153,7 @@ class BackupTarget:
         base = cycles.key, cycles.point
         point = make_point(description, positions, faults, base, cycles.decided, start.other_bases)
         point = with_first_ends(point, start.first_ends)
-        gaps = await self.gaps.between(cycles.point, point, self._repository.network.wall_ms())
+        gaps = await self.gaps.between(cycles.point, point, self.repository.network.wall_ms())
         point = replace(
             point,
             faults=[*point.faults, *gaps],
@@ -154,6 +161,8 @@ class BackupTarget:
             lacks_store=store.is_left_out or store.has_failed,
             audited=start.audited,
         )
+        if self.cuts:
+            point = await self.cuts.with_cut(point, cycles.number)
         await cycles.publish(point)
         self._published = cycles.number
         self.gaps.published(gaps)

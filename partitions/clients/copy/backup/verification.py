@@ -25,6 +25,7 @@ from partitions.clients.copy.model import (
     CopyRefused,
     OffsetSpan,
     SourcePartition,
+    offsets_text,
 )
 from partitions.clients.copy.pace import CopyPace
 from partitions.clients.copy.phases import Phase
@@ -311,5 +312,11 @@ class _Reader:
         self._on_progress(self.bytes)
         cause = read if isinstance(read, CopyFaultCause) else None
         del read
+        if segment.has_parts and cause is None:
+            try:
+                await self._repository.parts(segment)
+            except BackupDamaged as error:
+                text = f"the transactions of {offsets_text(*segment[:2])} are lost: {error}"
+                cause = CopyFaultCause(CopyFaultKind.DAMAGED, segment.start, segment.end, text)
         await self._pace.pay(segment.size)
         return cause

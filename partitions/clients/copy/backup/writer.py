@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from metadata.input.dates import iso
+from partitions.clients.copy.backup.commit_cuts import CutRecorder
 from partitions.clients.copy.backup.cycle_result import BackupResult
 from partitions.clients.copy.backup.cycles import Outdated
 from partitions.clients.copy.backup.layout import RecoveryPoint
@@ -72,6 +73,7 @@ class BackupWriter(Copier):
         )
         target.phase = source.phase
         target.gaps.measure_bytes = source.measure_bytes
+        self._cuts = target.cuts = CutRecorder(source, target.repository)
         self.target = target
         self._cluster = source
         self._cluster_id = cluster_id
@@ -124,7 +126,9 @@ class BackupWriter(Copier):
         return await super()._cycle()
 
     async def _describe(self) -> ClusterDescription:
-        description, before = await super()._describe(), self.target.cycles.point
+        before = self.target.cycles.point
+        self._cuts.expect(before)
+        description = await super()._describe()
         self._skipped = {}
         if not description.is_doubted:
             return await self._cluster.with_hidden(description, _saved_names(before))

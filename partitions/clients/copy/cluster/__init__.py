@@ -6,6 +6,8 @@ offset_watch    finds out cheaply whether any partition's offsets have moved
 unauthorized    tells whether ACLs hide something that a command was asked for
 current_broker  chooses the broker that is read, and doubts one that may be out of date
 creating        creates the copies of topics, many in each request
+commit_bounds   reads the offsets that tell which transactions had committed
+uncommitted     reads markers beyond the last stable offsets, and transactions' group offsets
 settings        decides which settings a target gets
 state           writes settings, ACLs, quotas and users
 protection      finds the topics that are more open in the target than in the source

@@ -14,6 +14,7 @@ from metadata.cluster.settings.consistency import DEAD_LETTERS
 from metadata.cluster.settings.delays import DELAY_TARGET
 from metadata.cluster.settings.kinds import CopyPolicy, kind_of
 from partitions.clients.copy.cluster import delay_topics
+from partitions.clients.copy.cluster.commit_bounds import Ends, latest_offsets
 from partitions.clients.copy.cluster.current_broker import (
     CurrentBroker,
     all_metadata,
@@ -61,7 +62,8 @@ from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 
 Listed = wire.metadata.MetadataResponseTopic
 Entries = Mapping[str, wire.describe_configs.DescribeConfigsResourceResult]
-Ends = dict[TopicPartition, int]
+ReadWatermarks = Callable[[wire.metadata.MetadataResponse, list[TopicPartition]], Awaitable[Ends]]
+"""A function of this type gets the cluster's metadata, and returns partitions' high watermarks."""
 Settle = Callable[[Ends, Ends], Awaitable[Ends]]
 """A function of this type gets the high watermarks and the last stable offsets. It may wait for
 open transactions, and returns the offsets up to which to copy."""
@@ -115,6 +117,7 @@ async def describe_cluster(
     waits_for_groups: bool = True,
     phase: Phase | None = None,
     role: str = "source",
+    read_watermarks: ReadWatermarks | None = None,
     settle: Settle | None = None,
 ) -> ClusterDescription:
     """Describe the cluster's current state, with the topics that `wanted` selects.
@@ -156,7 +159,10 @@ async def describe_cluster(
     waiting = {n: listed[n] for n, own in entries.items() if delay_target(own)}
     states = await delays.export_state(client, _partitions_of(waiting))
     taken_ms = client.network.wall_ms()
-    watermarks = await _high_watermarks(client, _partitions_of(listed))
+    if read_watermarks is None:
+        watermarks = await latest_offsets(client, _partitions_of(listed))
+    else:
+        watermarks = await read_watermarks(before, _partitions_of(listed))
     spans = await _spans(client, listed, partial(settle, watermarks) if settle else None)
     positions = await _with_later_lags(client, positions, watermarks)
     after = await all_metadata(client)
@@ -339,13 +345,7 @@ async def _spans(
     topics: Mapping[str, Listed],
     settle: Callable[[Ends], Awaitable[Ends]] | None = None,
 ) -> dict[TopicPartition, OffsetSpan]:
-    partitions = _partitions_of(topics)
-    ends = await offsets.list_offsets(
-        client, dict.fromkeys(partitions, offsets.LATEST), committed=True
-    )
-    known = {
-        partition: end.offset for partition, end in ends.items() if not isinstance(end, ClientError)
-    }
+    known = await latest_offsets(client, _partitions_of(topics), committed=True)
     if settle is not None:
         known = await settle(known)
     starts = await offsets.list_offsets(client, dict.fromkeys(known, offsets.EARLIEST))
@@ -685,17 +685,6 @@ def _coordinators(metadata: wire.metadata.MetadataResponse) -> list[tuple[int, i
     )
 
 
-async def _high_watermarks(
-    client: Client, partitions: Sequence[TopicPartition]
-) -> dict[TopicPartition, int]:
-    """Return the partitions' high watermarks. A share group's lag counts up to these, not up to the
-    last stable offsets."""
-    ends = await offsets.list_offsets(client, dict.fromkeys(partitions, offsets.LATEST))
-    return {
-        partition: end.offset for partition, end in ends.items() if not isinstance(end, ClientError)
-    }
-
-
 async def _with_later_lags(
     client: Client, positions: _Positions, watermarks: Mapping[TopicPartition, int]
 ) -> _Positions:
@@ -709,7 +698,7 @@ async def _with_later_lags(
         own = dict(positions[group, True])
         with suppress(ClientError):
             again = await progress.positions(client, group, descriptions.GroupProtocol.SHARE)
-            for partition, end in (await _high_watermarks(client, doubtful[group])).items():
+            for partition, end in (await latest_offsets(client, doubtful[group])).items():
                 first = own[partition]
                 second = again.get(partition)
                 if second and second.lag is not None and second.offset >= first.offset:

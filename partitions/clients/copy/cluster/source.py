@@ -14,10 +14,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from partitions.clients.copy.batches import fetched_chunk, last_batch_of
+from partitions.clients.copy.cluster import commit_bounds
+from partitions.clients.copy.cluster.commit_bounds import EndPasses, Ends
 from partitions.clients.copy.cluster.current_broker import CurrentBroker
 from partitions.clients.copy.cluster.describing import (
     HIDDEN_GROUPS,
-    Ends,
     describe_cluster,
     group_positions,
     hidden,
@@ -56,7 +57,7 @@ from partitions.clients.kafka import (
     results,
 )
 from partitions.clients.kafka.pipeline import IN_FLIGHT_MAX
-from partitions.clients.kafka.read_ends import await_final_records, begin_with_final_records
+from partitions.clients.kafka.read_ends import await_final_records, worth_searching
 from partitions.clients.kafka.records import fetch_all
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
@@ -99,10 +100,19 @@ class ClusterSource:
         self._is_thorough = is_thorough
         self.held_back: dict[TopicPartition, int] = {}
         """The ends of the partitions for which the last description has waited in vain."""
+        self.unsearched: set[TopicPartition] = set()
+        """The partitions that may have committed records after the last description's ends."""
+        self.expects_transactions: bool | None = None
+        """Whether the source is known to have transactions. With None, `passes` are never read."""
+        self.passes: EndPasses | None = None
+        """What the last description has read, unless the source cannot have transactions."""
+        self.offsets_partitions: list[TopicPartition] = []
+        self.began_ms = 0
+        """When the last description began."""
+        self.client = client
         self._patience_s = patience_s
         self.phase = phase or Phase()
         self._reads_back_cheaply = reads_back_cheaply
-        self._client = client
         self._wanted = wanted
         self._users = users
         self._topics: dict[str, SourceTopic] = {}
@@ -124,8 +134,9 @@ class ClusterSource:
 
     async def describe(self) -> ClusterDescription:
         """Describe the cluster's current topics, groups, settings, ACLs, quotas and users."""
+        self.began_ms = self.client.network.wall_ms()
         found = await describe_cluster(
-            self._client,
+            self.client,
             self._wanted,
             with_users=self._users,
             broker=self._broker,
@@ -134,6 +145,7 @@ class ClusterSource:
             saved=self._saved_groups,
             waits_for_groups=not self._lacks_groups,
             phase=self.phase,
+            read_watermarks=self._read_watermarks,
             settle=self._settle,
         )
         if held_back := by_topic(self.held_back):
@@ -152,21 +164,35 @@ class ClusterSource:
             return replace(found, unnamed=[n for n in found.left_out if not selection.excludes(n)])
         return found
 
+    async def _read_watermarks(
+        self, metadata: wire.metadata.MetadataResponse, partitions: list[TopicPartition]
+    ) -> Ends:
+        client, expects = self._broker.client, self.expects_transactions
+        may_have = commit_bounds.may_have_transactions(metadata, logs_in=self.client.logs_in)
+        if expects is None or not (expects or may_have):
+            self.passes = None
+            return await commit_bounds.latest_offsets(client, partitions)
+        self.offsets_partitions = commit_bounds.offsets_partitions(metadata)
+        self.passes = await commit_bounds.read_passes(client, partitions, self.offsets_partitions)
+        return {at: self.passes.watermarks[at] for at in partitions if at in self.passes.watermarks}
+
     async def _settle(self, watermarks: Ends, ends: Ends) -> Ends:
+        self.unsearched = {at for at, end in ends.items() if end < watermarks.get(at, 0)}
         if self._patience_s is None:
             return ends
         wanted = {partition: range(high) for partition, high in watermarks.items()}
         if not self._is_thorough:
-            chosen = await begin_with_final_records(self._client, ends, wanted)
+            chosen = await worth_searching(self.client, ends, wanted)
             wanted = {partition: wanted[partition] for partition in chosen}
         found = await await_final_records(
-            self._client,
+            self.client,
             ends,
             wanted,
             self._patience_s,
             on_step=partial(self.phase.begin, "waiting for open transactions"),
         )
         self.held_back = {partition: found.ends[partition] for partition in found.held_back}
+        self.unsearched = self.unsearched - wanted.keys() | found.unknown
         return found.ends
 
     async def with_hidden(
@@ -177,7 +203,7 @@ class ClusterSource:
         A `saved` topic that this user cannot see is not known to be deleted. So it counts as left
         out, like one that no pattern matches.
         """
-        wanted, client = self._wanted, self._client
+        wanted, client = self._wanted, self.client
         absent = saved - {*[topic.name for topic in description.topics], *description.left_out}
         if isinstance(wanted, TopicSelection):
             absent = {name for name in absent if not wanted.excludes(name)}
@@ -201,14 +227,14 @@ class ClusterSource:
 
     async def hidden(self, names: Collection[str]) -> list[str]:
         """Return the wanted topics among `names` that this user may not describe."""
-        return await hidden(self._client, filter(self._wanted, names))
+        return await hidden(self.client, filter(self._wanted, names))
 
     async def measure_bytes(
         self, wanted: Collection[SourcePartition]
     ) -> dict[SourcePartition, float]:
         """Return how many bytes each partition has now. Those that are too large to be read for
         that, or that cannot be read, are left out."""
-        client, sizes = self._client, dict[SourcePartition, float]()
+        client, sizes = self.client, dict[SourcePartition, float]()
 
         async def measure(each: SourcePartition) -> None:
             partition, size = self._partition(each), 0
@@ -248,11 +274,11 @@ class ClusterSource:
             asked = {
                 each: (partitions[each], wanted[partitions[each]].position.offset) for each in own
             }
-            connection = await self._client.connect(leader)
+            connection = await self.client.connect(leader)
             fetched = await self._fetch(
                 leader, asked, max(1, bytes_max * len(own) // len(partitions)), WAIT_MS
             )
-            if connection is not await self._client.connect(leader):
+            if connection is not await self.client.connect(leader):
                 raise ClientError(_RECONNECTED, address=leader)
             connections.update(dict.fromkeys(own, connection))
             return fetched
@@ -270,9 +296,9 @@ class ClusterSource:
                 text = f"{offsets_text(want.position.offset, want.end)} cannot be read: {error}"
                 return CopyFaultCause(kind, want.position.offset, want.end, text)
 
-        answers = await self._client.per_leader(partitions, fetch)
+        answers = await self.client.per_leader(partitions, fetch)
         # After a change of leaders or a trim, each partition needs requests of its own.
-        examined = await for_each(self._client, answers, examine)
+        examined = await for_each(self.client, answers, examine)
         found: dict[SourcePartition, CopyChunk | CopyFaultCause] = {}
         for partition, result in zip(answers, examined, strict=True):
             topic_partition = partitions[partition]
@@ -316,7 +342,7 @@ class ClusterSource:
             return {partition: _undecided(cause) for partition, cause in overtaken.items()}
         stable_in = [self._partition(each) for each in overtaken]
         known = self._groups.values()
-        groups = await group_positions(self._client, known, stable_in, broker=self._broker)
+        groups = await group_positions(self.client, known, stable_in, broker=self._broker)
         if groups.missing is not None or groups.is_doubted:
             return {partition: _undecided(cause) for partition, cause in overtaken.items()}
         found = {}
@@ -362,7 +388,7 @@ class ClusterSource:
         request = wire.fetch.FetchRequest(
             max_wait=wait_ms, min_bytes=1, max_bytes=bytes_max, isolation_level=1, topics=topics
         )
-        response = await self._client.send(leader, request, version=_FETCH_VERSIONS)
+        response = await self.client.send(leader, request, version=_FETCH_VERSIONS)
         if response.error_code:
             raise ClientError.of(response.error_code, address=leader)
         # A client that is over its quota gets no partitions.
@@ -412,7 +438,7 @@ class ClusterSource:
     async def _offset(
         self, partition: TopicPartition, time: int, *, committed: bool = False
     ) -> int:
-        listed = await offsets.list_offsets(self._client, {partition: time}, committed=committed)
+        listed = await offsets.list_offsets(self.client, {partition: time}, committed=committed)
         found = listed[partition]
         if isinstance(found, ClientError):
             raise found
@@ -433,7 +459,7 @@ class ClusterSource:
             replica_id=-1,
             topics=[schema.OffsetForLeaderTopic(topic=partition.topic, partitions=[part])],
         )
-        response = await self._client.request(LeaderDestination(*partition), request)
+        response = await self.client.request(LeaderDestination(*partition), request)
         ends = [each.end_offset for topic in response.topics for each in topic.partitions]
         if ends and 0 <= ends[0] < position.offset:
             return truncated(ends[0], position.offset)
@@ -454,11 +480,11 @@ class ClusterSource:
         async def connect(
             leader: Address, own: list[TopicPartition]
         ) -> dict[TopicPartition, ClientConnection]:
-            return dict.fromkeys(own, await self._client.connect(leader))
+            return dict.fromkeys(own, await self.client.connect(leader))
 
         found: dict[SourcePartition, CopyPosition | CopyFaultCause] = {}
         doubted = []
-        for partition, connection in (await self._client.per_leader(partitions, connect)).items():
+        for partition, connection in (await self.client.per_leader(partitions, connect)).items():
             topic_partition = partitions[partition]
             if isinstance(connection, ClientError):
                 found[topic_partition] = _unchecked(positions[topic_partition], connection)
@@ -476,7 +502,7 @@ class ClusterSource:
         ):
             if doubted := [each for each in doubted if each not in found]:
                 self.phase.begin("comparing the ends of partitions with the source", len(doubted))
-                checked = await for_each(self._client, doubted, work, self.phase, at_once=at_once)
+                checked = await for_each(self.client, doubted, work, self.phase, at_once=at_once)
                 found |= {p: own for p, own in zip(doubted, checked, strict=True) if own}
         return found
 
@@ -498,16 +524,16 @@ class ClusterSource:
         async def attempt(
             leader: Address, own: list[TopicPartition]
         ) -> dict[TopicPartition, CopyPosition | CopyFaultCause | None]:
-            connection = await self._client.connect(leader)
+            connection = await self.client.connect(leader)
             result = await self._compared(leader, topic_partition, at, read_back, in_depth)
-            if connection is not await self._client.connect(leader):
+            if connection is not await self.client.connect(leader):
                 raise ClientError(_RECONNECTED, address=leader)
             if isinstance(result, CopyPosition):
                 self._checked[topic_partition] = connection, at.generation, at.offset
             return {partition: result}
 
         try:
-            result = (await self._client.per_leader([partition], attempt))[partition]
+            result = (await self.client.per_leader([partition], attempt))[partition]
         except KafkaError as error:
             return _unchecked(at, error)
         return _unchecked(at, result) if isinstance(result, ClientError) else result

@@ -363,7 +363,7 @@ async def truncated_after_a_gap(site, kind):
     for key in (b"a", b"b", b"c"):
         await site.write("t", Record(key=key, value=b"1"))
     source = copy._source
-    connection = await source._client.connect(site.source.bootstrap[0])
+    connection = await source.client.connect(site.source.bootstrap[0])
     source._checked = {at: (connection, *rest) for at, (_, *rest) in source._checked.items()}
     assert kinds(await copy.cycle()) == [CopyFaultKind.TRUNCATED]
 
