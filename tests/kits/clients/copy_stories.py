@@ -92,7 +92,8 @@ async def only_committed_records_come_back(site):
     assert await values(site.new, "t") == [b"plain", b"kept"]
     assert await bounds(site.new, "t") == (0, 7)
     assert await committed(site.new, "eager") == {T0: 7}
-    assert restore.differences == ["group eager in t-0 goes back from 9 to the end, 7"]
+    assert restore.differences[1:] == ["group eager in t-0 goes back from 9 to the end, 7"]
+    assert "could not see all that had committed" in restore.differences[0]
     assert await site.write("t", b"next", client=site.new) == 7
 
 

@@ -56,7 +56,7 @@ MUTANTS = [
     (BackupCycles.claim, "if keys != [own]:", "if False:", "another_clusters"),
     (FileWriter._put, "if is_secret:", "if False:", "all_else"),
     (layout.is_intact, "== checksum(data)", "is not None", "a_damaged_object"),
-    (plan._range, "missing and not choice.skips_damage", "False", "a_missing_object"),
+    (plan._require_objects, "missing and not choice.skips_damage", "False", "a_missing_object"),
     (plan._range, "max(start, held.source_end_min)", "start", "a_time_cuts"),
     (BackupRestore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
     (BackupRestore._with_settings, "not await", "True or await", "old_records"),

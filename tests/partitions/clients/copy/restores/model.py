@@ -120,7 +120,7 @@ def _offsets_in(folder, objects):
     return {
         record.offset
         for key, data in objects.items()
-        if key.startswith(folder)
+        if key.startswith(folder) and key.endswith(".log")
         for _, batch in split_batches(data)
         for record in iter_records(batch)
     }
