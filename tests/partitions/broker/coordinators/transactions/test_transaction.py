@@ -193,6 +193,7 @@ TRANSACTIONS = st.builds(
     version=st.sampled_from([0, 2]),
     last_epoch=st.integers(-1, LAST_EPOCH),
     coordinators=st.frozensets(st.integers(0, 2**31 - 1), max_size=16),
+    number=st.integers(0, 2**63 - 1),
 )
 
 
