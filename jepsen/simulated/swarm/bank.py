@@ -53,7 +53,7 @@ class _Teller:
         self._sequences[producer.identity, topic, partition] += len(values)
 
 
-class Bank:
+class SimulatedBank:
     """The producers, and what they know of their transfers."""
 
     def __init__(self, cluster: SimCluster, random: Random, pause_s: float) -> None:

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from jepsen.simulated.findings import Findings
 from jepsen.simulated.starts import any_call
-from jepsen.simulated.swarm.bank import AUDIT, BANK, Bank
+from jepsen.simulated.swarm.bank import AUDIT, BANK, SimulatedBank
 from jepsen.simulated.swarm.commands import attempt
 from partitions.clients.copy.backup import history, layout
 from partitions.clients.copy.backup.planned_points import RestoreSelection
@@ -44,7 +44,7 @@ class BankBackups:
     def __init__(
         self, source: SimCluster, random: Random, findings: Findings, pause_s: float
     ) -> None:
-        self.bank = Bank(source, random, pause_s)
+        self.bank = SimulatedBank(source, random, pause_s)
         self.bucket = MemoryBucket(source.reactor)
         self._source, self._random, self._findings = source, random, findings
         self._pause_s = pause_s

@@ -17,7 +17,7 @@ from partitions.clients.copy.backup.stored_parts import StoredParts
 from partitions.clients.copy.backup.whole_transactions import (
     Doubt,
     InDoubt,
-    Placed,
+    PlacedPart,
     Selection,
     select,
 )
@@ -136,14 +136,16 @@ class _Cut:
             raise InDoubt(Doubt.NO_COMMITS if not self._after.log else Doubt.COMPACTED)
         return select({at: each.end for at, each in self._all.items()}, parts, commits or ())
 
-    def _placed(self, part: TransactionPart, before: PartitionCut, after: PartitionCut) -> Placed:
+    def _placed(
+        self, part: TransactionPart, before: PartitionCut, after: PartitionCut
+    ) -> PlacedPart:
         if (marker := part.marker) is None:
             raise InDoubt(Doubt.UNMARKED)
         is_in_time = not self._is_point and marker.time_ms <= self._time_ms
         is_due = marker.offset < before.due or (is_in_time and marker.offset < after.due)
-        return Placed(part, marker, is_due, is_due or marker.offset < after.whole)
+        return PlacedPart(part, marker, is_due, is_due or marker.offset < after.whole)
 
-    async def _parts(self, at: SourcePartition) -> list[Placed]:
+    async def _parts(self, at: SourcePartition) -> list[PlacedPart]:
         """Return the parts of a partition that may decide something. Of a long interval between two
         points, that is a small share."""
         own, before, after = self._partitions[at], self._before.cut(at), self._after.cut(at)
@@ -154,8 +156,8 @@ class _Cut:
             return []
         if await self._stored[at].in_batches(span, own.end, self._time_ms, is_recorded=True):
             raise InDoubt(Doubt.UNMARKED)
-        last_due: dict[int, Placed] = {}
-        found: list[Placed] = []
+        last_due: dict[int, PlacedPart] = {}
+        found: list[PlacedPart] = []
         late: dict[int, list[int]] = {}
         async for part in self._stored[at].marked(span, self._later_markers(at)):
             if not part.marker and own.held.is_partial and part.start >= own.end:
@@ -202,7 +204,7 @@ class _Cut:
                 raise InDoubt(Doubt.UNSEARCHED)
 
     async def _add_earlier_markers(
-        self, parts: dict[SourcePartition, list[Placed]], commits: Iterable[Placed]
+        self, parts: dict[SourcePartition, list[PlacedPart]], commits: Iterable[PlacedPart]
     ) -> None:
         """Add markers from before the ranges that were read, if a transaction was open at the lower
         point. Its marker may have been late here, and early elsewhere."""
@@ -224,7 +226,7 @@ class _Cut:
             earlier = await stored.last_markers(before.stable, min(times) - CLOCK_ERROR_MS)
             parts[at][:0] = [self._placed(part, before, before) for part in earlier]
 
-    async def _commits(self) -> list[tuple[LoggedCommit, Placed]] | None:
+    async def _commits(self) -> list[tuple[LoggedCommit, PlacedPart]] | None:
         """Return the commits of offsets that the points have, or None if some may be missing."""
         assert self._upper.cut is not None
         is_adjacent = self._lower and self._lower.index + 1 >= self._upper.index
@@ -263,7 +265,7 @@ class _Cut:
         end = marker.offset + 1 if marker and marker.time_ms < taken_ms else 0
         return PartitionCut(end, end, end)
 
-    def _may_lack_commits(self, parts: Iterable[list[Placed]]) -> bool:
+    def _may_lack_commits(self, parts: Iterable[list[PlacedPart]]) -> bool:
         """Return whether a restored transaction may have committed offsets after the lower point
         had read them."""
         before, after = _offsets(self._lower, self._all), _offsets(self._upper, self._all)

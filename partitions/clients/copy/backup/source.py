@@ -7,7 +7,7 @@ from functools import partial
 from partitions.clients.copy.backup.layout import BackupSegment
 from partitions.clients.copy.backup.packed import PackedList
 from partitions.clients.copy.backup.repository import Repository
-from partitions.clients.copy.backup.whole_transactions import KeptRecords
+from partitions.clients.copy.backup.whole_transactions import RestoredEnds
 from partitions.clients.copy.batches import chunk_of
 from partitions.clients.copy.model import (
     BackupDamaged,
@@ -41,7 +41,7 @@ class BackupSource:
         description: ClusterDescription,
         segments: Mapping[SourcePartition, PackedList[BackupSegment]],
         *,
-        kept: Mapping[SourcePartition, KeptRecords] | None = None,
+        kept: Mapping[SourcePartition, RestoredEnds] | None = None,
         on_damage: Callable[[str, str], None] | None = None,
     ) -> None:
         """Prepare to read the stored `segments` for a restore. They must cover each partition's
@@ -127,7 +127,7 @@ class BackupSource:
         return CopyChunk(read.start, read.end, b"")
 
 
-def _only_kept(chunk: CopyChunk, kept: KeptRecords) -> bytes:
+def _only_kept(chunk: CopyChunk, kept: RestoredEnds) -> bytes:
     if chunk.end <= min([kept.plain_end, *kept.ends.values()]):
         return chunk.batches
     batches: list[Buffer] = []

@@ -49,7 +49,7 @@ class InDoubt(Exception):
         self.doubt = doubt
 
 
-class Placed(NamedTuple):
+class PlacedPart(NamedTuple):
     """A part of a transaction, with the place of its marker relative to the cut."""
 
     part: TransactionPart
@@ -71,7 +71,7 @@ class Placed(NamedTuple):
         return part.start < part.end and not marker.number and marker.epoch <= part.epoch
 
 
-class KeptRecords(NamedTuple):
+class RestoredEnds(NamedTuple):
     """The records to restore of a partition, if they are not simply all before an offset."""
 
     plain_end: int
@@ -87,15 +87,15 @@ class KeptRecords(NamedTuple):
 class Selection(NamedTuple):
     """What a restore takes of the transactions near its cut."""
 
-    records: Mapping[SourcePartition, KeptRecords]
+    records: Mapping[SourcePartition, RestoredEnds]
     commits: Mapping[GroupPartition, LoggedCommit | None]
     """The last restored commit of each offset, or None if all that are known come too late."""
 
 
 def select(
     cuts: Mapping[SourcePartition, int],
-    parts: Mapping[SourcePartition, Sequence[Placed]],
-    commits: Iterable[tuple[LoggedCommit, Placed]],
+    parts: Mapping[SourcePartition, Sequence[PlacedPart]],
+    commits: Iterable[tuple[LoggedCommit, PlacedPart]],
 ) -> Selection:
     """Select whole transactions. `cuts` has the ends of the records outside of transactions, and
     `parts` and `commits` are in the order of their logs. Raises InDoubt."""
@@ -106,11 +106,11 @@ class _Selector:
     def __init__(
         self,
         cuts: Mapping[SourcePartition, int],
-        parts: Mapping[SourcePartition, Sequence[Placed]],
-        commits: Iterable[tuple[LoggedCommit, Placed]],
+        parts: Mapping[SourcePartition, Sequence[PlacedPart]],
+        commits: Iterable[tuple[LoggedCommit, PlacedPart]],
     ) -> None:
         self._cuts, self._parts = dict(cuts), parts
-        self._commits: dict[GroupPartition, list[tuple[LoggedCommit, Placed]]] = {}
+        self._commits: dict[GroupPartition, list[tuple[LoggedCommit, PlacedPart]]] = {}
         everything = [each for own in parts.values() for each in own]
         for commit, placed in commits:
             everything.append(placed)
@@ -136,7 +136,7 @@ class _Selector:
         self._check_unnamed()
         return Selection({at: self._kept(at) for at in self._cuts}, commits)
 
-    def _add(self, found: Iterable[Placed]) -> bool:
+    def _add(self, found: Iterable[PlacedPart]) -> bool:
         """Restore the transactions of these parts, and return whether any is new."""
         is_new = False
         for each in found:
@@ -144,24 +144,24 @@ class _Selector:
                 self._last[each.part.producer], is_new = each.rank, True
         return is_new
 
-    def _is_restored(self, placed: Placed) -> bool:
+    def _is_restored(self, placed: PlacedPart) -> bool:
         if placed.part.producer in self._unnamed:
             return placed.is_due
         return placed.rank <= self._last.get(placed.part.producer, _NOTHING)
 
-    def _restored_count(self, commits: Sequence[tuple[LoggedCommit, Placed]]) -> int:
+    def _restored_count(self, commits: Sequence[tuple[LoggedCommit, PlacedPart]]) -> int:
         """Return how many of an offset's commits there are up to the last restored one."""
         counts = range(len(commits), 0, -1)
         return next((count for count in counts if self._is_restored(commits[count - 1][1])), 0)
 
-    def _dependencies(self) -> Iterator[Placed]:
+    def _dependencies(self) -> Iterator[PlacedPart]:
         for (_, at), own in self._commits.items():
             restored = own[: self._restored_count(own)]
             yield from (placed for _, placed in restored)
             read = max([c.offset.offset for c, _ in restored if c.part.producer >= 0], default=0)
             yield from (each for each in self._parts.get(at, ()) if each.part.start < read)
 
-    def _kept(self, at: SourcePartition) -> KeptRecords:
+    def _kept(self, at: SourcePartition) -> RestoredEnds:
         ends: dict[int, int] = {}
         cut, closed = self._cuts[at], set[int]()
         for each in self._parts.get(at, ()):
@@ -176,7 +176,7 @@ class _Selector:
                 raise InDoubt(Doubt.CLOCKS)
             elif start < end and cut < end:
                 ends[producer] = end
-        return KeptRecords(cut, ends)
+        return RestoredEnds(cut, ends)
 
     def _check_unnamed(self) -> None:
         """Raise InDoubt unless each producer with unnamed transactions has committed all that is

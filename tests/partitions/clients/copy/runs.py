@@ -169,7 +169,7 @@ class Run:
                 keys = (
                     self.site.keys(layout.folder_of(place, copy.generation) + "/") if copy else []
                 )
-                segments = [layout.segment_of(ObjectInfo(each, 0, 0)) for each in keys]
+                segments = filter(None, [layout.segment_of(ObjectInfo(key, 0, 0)) for key in keys])
                 chosen = [*cover(segments, span.start, span.end)] if span else []
                 assert all(each.key for each in chosen), (key, topic.name, chosen)
                 found.setdefault(topic.name, []).extend(

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from partitions.clients.copy.backup import whole_transactions
-from partitions.clients.copy.backup.whole_transactions import Doubt, InDoubt, Placed, select
+from partitions.clients.copy.backup.whole_transactions import Doubt, InDoubt, PlacedPart, select
 from partitions.clients.copy.model import (
     CommitMarker,
     CopiedOffset,
@@ -86,7 +86,7 @@ def selected(history, due, whole, cuts, is_named):
             marker = CommitMarker(offset, *rank, each.times[at, offset])
             ranges = own[0], own[-1] + 1, each.times[at, own[0]]
             part = TransactionPart(each.producer, rank[0] - bumps, *ranges, marker)
-            placed = Placed(part, marker, offset < due[at], offset < whole[at])
+            placed = PlacedPart(part, marker, offset < due[at], offset < whole[at])
             if at == LOG:
                 read = CopiedOffset(*each.read[0], each.read[1])
                 commits.append((LoggedCommit(0, part, "g", read, False), placed))
