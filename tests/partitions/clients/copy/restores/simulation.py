@@ -22,7 +22,7 @@ from partitions.clients.copy.cluster import describing, schemas
 from partitions.clients.copy.cluster import source as cluster_source
 from partitions.clients.copy.findings import FindingKind, cure_text
 from partitions.clients.copy.model import CopyRefused
-from partitions.clients.kafka import configs, topics
+from partitions.clients.kafka import TopicPartition, configs, offsets, topics
 from partitions.clients.kafka.groups import progress
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
 from partitions.clients.kafka.groups.resets import Goal
@@ -33,7 +33,7 @@ from partitions.testing import network
 from partitions.testing.logs import quiet_logs
 from partitions.testing.reading import visible
 from raftlog.testing import reactor
-from tests.kits.clients.copies import SECOND_US, Site, committed, secret
+from tests.kits.clients.copies import SECOND_US, Site, secret
 from tests.kits.clients.copy_stories import ACLS_ON
 from tests.partitions.clients.copy.restores.model import SCHEMAS, Expectation, is_compacted
 from tests.partitions.clients.copy.restores.source import (
@@ -435,7 +435,9 @@ class Run:
     async def _read_on(self, group, restored):
         """Return the positions that a group reads. Without an offset, it starts at the end."""
         if group != SHARE:
-            starts = await committed(self.site.new, group)
+            asked = [TopicPartition(restored.name, n) for n in range(restored.partitions)]
+            told = await offsets.committed(self.site.new, group, asked)
+            starts = {at: each.offset for at, each in told.items() if each.offset >= 0}
             return {
                 each.position
                 for each in restored.records
