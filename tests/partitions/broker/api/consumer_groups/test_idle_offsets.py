@@ -8,7 +8,7 @@ from partitions.broker.coordinators.groups.offsets import OffsetCommitter
 from partitions.broker.coordinators.groups.records import CommittedOffset
 from partitions.broker.coordinators.groups.settings import CoordinatorSettings
 from partitions.broker.coordinators.runtime.coordinator import CoordinatorState
-from partitions.broker.ops.groups import _offsets_of
+from partitions.broker.ops.group_positions import offsets_of
 from partitions.protocol.errors import ErrorCode
 from tests.kits.broker.groups import (
     ask,
@@ -76,9 +76,9 @@ def test_and_would_not_if_they_expired(monkeypatch):
 
 def test_an_abandoned_group_has_no_lag_in_the_metrics_until_it_returns():
     services = after_a_year()
-    assert _offsets_of(services.image(), services.groups.at(0), "g") == {}
+    assert offsets_of(services.image(), services.groups.at(0), "g") == {}
     ask(services, 8, 8, commit_request("g", (0, 6)))
-    assert _offsets_of(services.image(), services.groups.at(0), "g")["t", 0] == 6
+    assert offsets_of(services.image(), services.groups.at(0), "g")["t", 0] == 6
 
 
 def test_the_retention_that_a_client_asks_for_holds():
