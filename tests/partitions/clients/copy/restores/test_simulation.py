@@ -15,7 +15,7 @@ from tests.partitions.clients.copy.restores.simulation import run_seed
 
 pytestmark = pytest.mark.sim
 
-EVER_FAILED = [3, 10, 15, 16, 142, 262, 50015, 50025, 50030, 50052, 50102, 50107, 50980]
+EVER_FAILED = [3, 10, 15, 16, 142, 262, 50015, 50025, 50030, 50052, 50102, 50107, 50980, 299]
 """Seeds that have failed, or with which a mutant fails."""
 
 
