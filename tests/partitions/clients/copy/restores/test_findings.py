@@ -95,6 +95,8 @@ NOT_COMPARED = {
         "faults": "the plan reports those that cost records",
         "deleted": "it repeats what earlier points have; the plan names left-out topics from it",
         "setbacks": "they are losses before the newest point, which `Accidents` reports",
+        "cut": "it advances with the records; the plan selects transactions by it",
+        "has_transactions": "it only says whether the plan must look for them",
         "version": BOOKKEEPING,
         "audited": BOOKKEEPING,
         "lacks_store": BOOKKEEPING,
