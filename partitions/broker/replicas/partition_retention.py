@@ -88,8 +88,8 @@ class Hold(NamedTuple):
             case HoldReason.QUEUE:
                 return (
                     f"share group {group} has not finished its messages; start its workers, or "
-                    f"give them up with `quorate group delete-offsets {shell_word(argument)} "
-                    f"--topic {shell_word(topic)}`"
+                    f"skip the messages with `quorate group reset-offsets {shell_word(argument)} "
+                    f"--topic {shell_word(topic)} --to-latest --execute`"
                 )
             case HoldReason.DEAD_LETTERS:
                 return (

@@ -309,7 +309,7 @@ def test_a_hold_is_shown_at_once_and_named_when_it_is_far_beyond_the_retention(m
         "first_offset": 4,
         "end_offset": 10,
     }
-    assert "`quorate group delete-offsets jobs --topic jobs`" in explanation and not warnings
+    assert "`quorate group reset-offsets jobs --topic jobs" in explanation and not warnings
     queue.start_after(1)
     assert described(queue)[1] == [f"retention is held back in jobs-0: {explanation}"]
     queue.delete_offsets()

@@ -1,9 +1,9 @@
 """Resets the offsets of consumer, share and streams groups, for the commands and the console."""
 
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, Sequence
 
 from metadata.input.text import hint
-from partitions.clients.kafka import Client, ClientError, TopicPartition
+from partitions.clients.kafka import Client, ClientError, TopicPartition, queues
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.descriptions import DescribedGroup, GroupProtocol
 from partitions.clients.kafka.groups.progress import positions_of_all
@@ -75,12 +75,15 @@ class _Resets:
         self._wanted, self._whole_topics = wanted, whole_topics
         self._errors: dict[str, Failed | ClientError] = {}
         self._groups: dict[str, DescribedGroup | None] = {}
+        self._new_queues: Container[str] = ()
+        """Queues whose share group does not exist, because no worker has joined yet."""
         self._current: dict[str, dict[TopicPartition, int]] = {}
         self._goals: dict[str, Mapping[TopicPartition, Goal]] = {}
 
     def _kind(self, name: str) -> GroupProtocol:
-        group = self._groups[name]
-        return GroupProtocol.CLASSIC if group is None else group.kind
+        if (group := self._groups[name]) is not None:
+            return group.kind
+        return GroupProtocol.SHARE if name in self._new_queues else GroupProtocol.CLASSIC
 
     async def look_up(self) -> None:
         """Check that the groups have no members, and read their offsets."""
@@ -91,6 +94,8 @@ class _Resets:
                 self._errors[name] = _active(group)
             else:
                 self._groups[name] = group
+        absent = [name for name, group in self._groups.items() if group is None]
+        self._new_queues = await queues.recorded(self._client, absent)
         kinds = {name: self._kind(name) for name in self._groups}
         for name, known in (await positions_of_all(self._client, kinds)).items():
             if isinstance(known, ClientError):

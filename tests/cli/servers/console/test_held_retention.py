@@ -15,4 +15,4 @@ async def test_a_queue_is_named_with_the_command_that_ends_its_hold(quiet, monke
         monkeypatch.setattr(reactor, "EPOCH_MS", reactor.EPOCH_MS + 180_000)
         await tab.wait(2)
         page = (await tab.get("/topics/jobs")).text
-    assert "quorate group delete-offsets jobs --topic jobs" in page and "60,000 (file)" in page
+    assert "quorate group reset-offsets jobs --topic jobs" in page and "60,000 (file)" in page

@@ -12,6 +12,7 @@ from raftlog.testing import reactor
 from tests.partitions.clients.tools.admin.dead_letters import Shop
 
 DAY_MS = 86_400_000
+SKIP = "group reset-offsets jobs --topic jobs --to-latest --execute"
 
 
 @pytest.fixture
@@ -50,13 +51,25 @@ def test_holding_back_a_topic_of_another_name_takes_a_permission_on_it(shop):
     assert refused.value.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
+def test_skipping_the_messages_of_a_queue_without_workers_keeps_later_ones(shop, monkeypatch):
+    shop.set("", {"log.retention.check.interval.ms": "500"}, configs.ConfigOwnerType.BROKER)
+    succeeds(shop, "queue create jobs")
+    shop.write("jobs", Record(value=b"a"), Record(value=b"b"))
+    succeeds(shop, SKIP)
+    shop.write("jobs", Record(value=b"c"))
+    monkeypatch.setattr(reactor, "EPOCH_MS", reactor.EPOCH_MS + 15 * DAY_MS)
+    shop.run(shop.client.network.sleep(2))
+    assert json.loads(succeeds(shop, "group describe jobs -o json").out)[0]["type"] == "Share"
+    assert succeeds(shop, "topic describe jobs").out.split()[-2:] == ["2-2", "queue"]
+
+
 def test_describe_and_health_name_the_queue_that_holds_a_topic(shop, monkeypatch):
     shop.set("", {"log.retention.check.interval.ms": "500"}, configs.ConfigOwnerType.BROKER)
     succeeds(shop, "queue create jobs")
     shop.write("jobs", Record(value=b"a"), Record(value=b"b"))
     monkeypatch.setattr(reactor, "EPOCH_MS", reactor.EPOCH_MS + 15 * DAY_MS)
     shop.run(shop.client.network.sleep(2))
-    cure = "`quorate group delete-offsets jobs --topic jobs`"
+    cure = f"`quorate {SKIP}`"
     result = succeeds(shop, "topic describe jobs")
     row = "jobs 0 604800000 (default) -1 (default) 0-1 queue"
     assert result.out.splitlines()[-1].split() == row.split() and cure in result.err
