@@ -51,6 +51,9 @@ def pause(steps):
 class Process:
     """It is the network, the object store and the source of one command."""
 
+    passes, offsets_partitions = None, ()
+    """The source has no transactions."""
+
     def __init__(self, world):
         self.phase = Phase()
         self.world, self.random = world, world.random
