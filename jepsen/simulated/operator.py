@@ -373,11 +373,19 @@ class _Operators:
         node = self._random.choice(self._usable)
         if any(each.broker_id == node for each in await pending_operations.listed(client)):
             await pending_operations.cancel(client, node)
+        elif self._may_hold_last_good_copies(node):
+            return False
         else:
             await pending_operations.request(
                 client, "refill" if node in self._image.voters else "decommission", node
             )
         return True
+
+    def _may_hold_last_good_copies(self, node: int) -> bool:
+        """Return whether a refill could cost a majority: it drops the replicas of a disk that is
+        not mounted, while another broker has a damaged one."""
+        is_other_damaged = any(each[0] != node for each in self._cluster.damaged)
+        return is_other_damaged and "late-mount" in self._context.planned
 
     def _is_empty(self, node: int) -> bool:
         image = self._image
