@@ -12,7 +12,7 @@ from tests.kits.broker.client import Client
 from tests.kits.broker.fakes import FakeServices
 from tests.kits.broker.hostile import Hostile
 
-FRAMES = 3500
+FRAMES = 4000
 ANSWER_BYTES_MAX = 200_000
 A_WHILE_US = 150_000_000
 

@@ -3,7 +3,7 @@
 import pytest
 
 from metadata.cluster.settings.consistency import DEAD_LETTERS
-from partitions.clients.copy.cluster import describing
+from partitions.clients.copy.cluster import commit_bounds, describing
 from partitions.clients.copy.cluster.describing import _done
 from partitions.clients.copy.findings import DELIVERY_COUNTS
 from partitions.clients.copy.mirror.following import Mirror
@@ -61,7 +61,7 @@ def test_a_message_that_arrives_during_a_backup_is_not_done(accepted, writes, do
     """The first write comes just before the watermarks are read, and the second just after."""
     site = Site()
     site.run(work(site, accepted))
-    read = describing._high_watermarks
+    read = commit_bounds.latest_offsets
 
     async def among_writes(client, partitions):
         monkeypatch.undo()
@@ -71,7 +71,7 @@ def test_a_message_that_arrives_during_a_backup_is_not_done(accepted, writes, do
             await site.write("t", b"after")
         return found
 
-    monkeypatch.setattr(describing, "_high_watermarks", among_writes)
+    monkeypatch.setattr(commit_bounds, "latest_offsets", among_writes)
     (group,) = site.run(site.backup()).description.groups
     assert [each.done for each in group.offsets] == [done]
 
