@@ -491,9 +491,15 @@ MUTANTS = [
     ),
     (
         end_txn.handle,
-        "< REPEATED_VERSION",
-        ">= 0",
+        ">= REPEATED_VERSION",
+        "< 0",
         a_delayed_end_at_a_coordinator_that_has_missed_its_retry,
+    ),
+    (
+        end_txn.handle,
+        "context.names_software",
+        "False",
+        a_client_that_names_its_software_is_not_taken_for_kafkajs,
     ),
 ]
 
