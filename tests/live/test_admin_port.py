@@ -117,6 +117,7 @@ def test_every_documented_metric_is_there_while_clients_work(
         "kafka_network_requestmetrics_errors_total",
         "quorate_contained_exceptions_total",
         "quorate_coordinator_failed",
+        "quorate_group_stalled_seconds",
         *COMPACTED,
         *THROTTLED,
         *TIERED,
