@@ -86,7 +86,8 @@ def share_positions(
                 yield SharePosition(
                     *rank(key, written_ms), start + value.done, epoch, start, written_ms
                 )
-    for group_id, topic_id, first_size in {one for each in summaries for one in each.grown}:
+    grown = {one for each in summaries for one in each.grown}
+    for group_id, topic_id, first_size in sorted(grown):
         topic = image.topics.get(topic_id)
         for number in range(first_size, len(topic.partitions) if topic else 0):
             key = ShareKey(group_id, topic_id, number)

@@ -116,7 +116,7 @@ class _GroupFetch(NamedTuple):
                 # If its write is refused, the client's policy holds.
                 await Call[ErrorCode](partial(self._begin, coordinator))
             if is_known and not gather.done:
-                wanted = set(self._from_start(coordinator).values())
+                wanted = sorted(set(self._from_start(coordinator).values()))
                 starts = await log_starts(self.services, wanted)
             error = self._readiness(coordinator, is_known=is_known)
         if gather.done:
