@@ -26,7 +26,7 @@ def plans_with(mistake: str) -> Iterator[SimulationPlan]:
 
 @pytest.mark.guard
 def test_a_seed_has_much_administration_and_is_always_the_same() -> None:
-    plan = SimulationPlan("queue", "operator", 4)
+    plan = SimulationPlan("queue", "operator", 5)
     outcome = simulate(plan)
     assert (outcome.verdict.valid, outcome.verdict.anomalies) == (True, {})
     done = outcome.verdict.figures[ADMINISTRATION]

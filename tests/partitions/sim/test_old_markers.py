@@ -37,7 +37,8 @@ def test_a_replica_that_left_during_transactions_becomes_the_coordinator(seed):
             await producer.commit_offsets(GROUP, {partition: 7})
         leader = cluster.leader(CONSUMER_OFFSETS, 0)
         away, third = [each for each in cluster.running() if each is not leader]
-        await until(lambda: replica_of(away).high_watermark == 2)
+        written = replica_of(leader).high_watermark
+        await until(lambda: replica_of(away).high_watermark >= written)
         await away.stop()
         await cluster.sleep(3 * SECOND_US)
 
