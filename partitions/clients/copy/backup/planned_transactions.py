@@ -301,7 +301,9 @@ class _Cut:
             return True
         offsets = _offsets(upper, self._all)
         if not self._is_point:
-            return bool(restored & others) or _offsets(lower, self._all) != offsets
+            # Equal offsets prove nothing if one may have committed after they were read.
+            is_busy = upper.cut is not None and upper.cut.is_busy
+            return is_busy or bool(restored & others) or _offsets(lower, self._all) != offsets
         if len(self._all) == 1 and not offsets:
             return False
         later = await backup.read(upper.index + 1) if upper.index + 1 < len(backup.keys) else None
