@@ -1,4 +1,7 @@
-"""`python -m docs.generators.apis` prints docs/reference/apis.md, from the registry."""
+"""`python -m docs.generators.apis` prints docs/reference/apis.md, from the registry.
+
+The fields of our own requests are only on the site of `make docs`.
+"""
 
 import sys
 from collections.abc import Iterable
@@ -40,7 +43,8 @@ cluster only for a restore.
 _OWN = f"""\
 What Kafka has no API for is a request of our own, on the same port, with the same authentication,
 ACLs and audit log. They are encoded like Kafka's flexible versions, and their schemas are in
-`partitions/protocol/wire/schemas/quorate`. Times are milliseconds since 1970.
+`partitions/protocol/wire/schemas/quorate`. The site that `make docs` builds explains each request
+and its fields. Times are milliseconds since 1970.
 
 ApiVersions lists them only to a client whose `client_software_name` is `{OWN_SOFTWARE}`, so other
 clients see exactly Kafka's list. Apache Kafka lists none: do not send them one.
@@ -99,11 +103,11 @@ ABSENT: dict[str, tuple[ApiKey, ...]] = {
 """APIs that are not served, by purpose."""
 
 
-def document() -> str:
-    """The whole page."""
+def document(*, full: bool = False) -> str:
+    """The page. If it is `full`, each request of our own has a section with its fields."""
     parts = [_INTRODUCTION, "## Served\n", *_served(), ""]
     parts += ["## Not served\n", *_absent(), ""]
-    parts += ["## Our own requests\n", _OWN, *_own()]
+    parts += ["## Our own requests\n", _OWN, *(_own_sections() if full else _own_table())]
     parts += ["## Error codes\n", *_errors(), ""]
     return "\n".join(parts)
 
@@ -132,7 +136,16 @@ def _permissions(api: ServedApi[Any]) -> str:
     return ", ".join(f"{operation.name} on {kind.name}" for operation, kind in PERMISSIONS[api.key])
 
 
-def _own() -> Iterable[str]:
+def _own_table() -> Iterable[str]:
+    yield "| request | key | served | required permission |"
+    yield "|---|---|---|---|"
+    for api in _apis(own=True):
+        versions = _range(api.first, api.last)
+        yield _row(_name(api.key.name), str(int(api.key)), versions, _permissions(api))
+    yield ""
+
+
+def _own_sections() -> Iterable[str]:
     for api in _apis(own=True):
         schema = load_schema(api.key.name.lower())
         yield f"### {_name(schema.name)}\n"

@@ -10,6 +10,7 @@ import re
 import sys
 from importlib import import_module
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Any
 
 import quorate
@@ -32,8 +33,13 @@ FIRST_NAMES = (
 DEVELOPERS = "docs/internals/README"
 """The index of the pages for developers."""
 OLD_RELEASES = "docs/operate/old-releases"
+FULL_PAGES = {
+    "docs/reference/apis": "docs.generators.apis:document",
+    "docs/reference/cli": "docs.generators.commands:reference",
+}
+"""Pages that are committed in a short form, and the functions that also write the full one."""
 
-sys.path.append(str(HERE))
+sys.path += [str(HERE), str(HERE.parents[1])]
 
 project = "quorate"
 release = quorate.__version__
@@ -87,6 +93,12 @@ def limit_search(app: Sphinx, env: BuildEnvironment) -> None:
     for page in (DEVELOPERS, *env.toctree_includes[DEVELOPERS], OLD_RELEASES):
         env.metadata[page]["no-search"] = ""
     env.metadata[OLD_RELEASES]["orphan"] = ""  # The page on upgrades links to it; the sidebar not.
+
+
+def write_in_full(app: Sphinx, page: str, source: list[str]) -> None:
+    """Add the help of all commands, and the fields of our own requests."""
+    if page in FULL_PAGES:
+        source[0] = resolve_name(FULL_PAGES[page])(full=True)
 
 
 def expand_tables(app: Sphinx, page: str, source: list[str]) -> None:
@@ -200,6 +212,7 @@ def setup(app: Sphinx) -> None:
     app.add_lexer("mermaid", TextLexer)  # Drawing these diagrams needs a script from the network.
     app.connect("doctree-read", keep_builtins_unlinked)
     app.connect("doctree-read", order_api, priority=400)  # before the contents are collected
+    app.connect("source-read", write_in_full)
     app.connect("source-read", add_navigation)
     app.connect("env-updated", limit_search)
     app.add_object_type("entry", "entry", objname="reference")

@@ -90,7 +90,7 @@ def test_the_overview_has_each_command_under_one_task(quorate):
 
 
 def test_another_spelling_gives_its_value_to_the_listed_option():
-    page, seen = reference(), 0
+    page, seen = reference(full=True), 0
     for command in ALL:
         params = command.definition.params
         for other in (each for each in params if isinstance(each, Spelling)):

@@ -7,6 +7,7 @@ import pytest
 
 from cli.variables import COMMAND_LINE_VARIABLES
 from docs.generators.commands import reference
+from tests.kits.pages.links import headings
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/reference/cli.md"
 
@@ -17,18 +18,22 @@ def test_the_page_is_what_the_commands_say(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setenv("COLUMNS", "40")
     written = PAGE.read_text(encoding="utf-8")
     assert reference() == written, "run: make generate"
-    for command in ("log dump", "group reset-offsets", "cluster health", "completion"):
-        assert f"quorate {command}\n" in written
+
+
+def test_a_link_to_a_command_leads_to_it_in_a_checkout_and_on_the_site(tmp_path: Path) -> None:
+    full = tmp_path / "cli.md"
+    full.write_text(reference(full=True), encoding="utf-8")
+    assert set(headings(PAGE)) == set(headings(full)) >= {"quorate-log-dump", "quorate-completion"}
 
 
 def test_brokers_start_where_variables_for_commands_are_set() -> None:
-    named = set(re.findall(r"\[env:\s+(QUORATE_\w+)\]", PAGE.read_text(encoding="utf-8")))
+    named = set(re.findall(r"\[env:\s+(QUORATE_\w+)\]", reference(full=True)))
     assert "QUORATE_CLIENT_CONFIG" in named
     assert named <= set(COMMAND_LINE_VARIABLES)
 
 
 def test_shared_options_are_printed_once_and_named_by_the_commands_that_take_them() -> None:
-    page = PAGE.read_text(encoding="utf-8")
+    page = reference(full=True)
     assert page.count("  --cacert FILE") == 1
     sections = dict(re.findall(r"^### quorate (.+)\n((?:(?!#).*\n)*)", page, re.MULTILINE))
     assert "--regex" in sections["topic list"]

@@ -35,6 +35,11 @@ def test_every_public_name_has_an_entry(built):
     assert public <= entries, sorted(public - entries)
 
 
+def test_the_site_has_what_the_committed_reference_leaves_out(built):
+    for page, text in {"cli": "--if-not-exists", "apis": "response.error_message"}.items():
+        assert text in (built / f"docs/reference/{page}.html").read_text(encoding="utf-8")
+
+
 def test_no_page_loads_anything_from_the_network(built):
     remote = re.compile(r"""(?:\bsrc=|<link [^>]*href=|url\(|@import )["']?(?:https?:)?//""")
     files = [*built.rglob("*.html"), *built.rglob("*.css")]
