@@ -4,29 +4,28 @@ faults.
     quorate jepsen run --system etcd --workload append --time-limit 30
 
 A run starts a system on this machine, runs clients while faults are injected, heals all faults,
-reads all data again, and checks the history of the clients. Start reading at `runs`.
+reads all data again, and checks the history of the clients. Start reading at `live.runs`.
 
-- `workloads`: the operations of the clients, and the checker for their history.
-- `clients`: how each kind of system executes these operations.
-- `workers`: the loop that drives a client during a run.
+Users import `adapter`, which has the public names for adapters of other systems, and pytest imports
+`pytest_plugin`, which has the fixture `metadata_store`. The folders are layers, and each imports
+only from those below it in this list:
+
+- `tools`: the check of foreign histories, the server of reports, and the presets.
+- `simulated`: the workloads and checkers on brokers with a virtual network, clock and disk.
+- `live`: runs with real processes.
+- `reports`: the directory of a run, and the HTML pages about it.
+- `faults`: the faults, and their schedule.
+- `remote`: nodes on other machines, over SSH.
 - `systems`: how to start, kill and stop the systems under test.
-- `adapter`: the public names for adapters of other systems. `options` declares their options,
-  `plugins` imports them, `user_errors` explains their mistakes, and `deadlines` ends their calls.
-- `hosts`: the machine of a node, and its processes. `remote`: nodes on other machines, over SSH.
 - `links`: network links between nodes and to clients, which can be cut and slowed.
-- `faults`: the faults, and their schedule. `fault_words` describes them to people.
-- `run_directories`: where runs are stored.
-- `live`: runs with real processes. `checker_process` checks their history while they last.
-- `simulated`: the same workloads and checkers on brokers with a virtual network, clock and disk.
-- `disks`, `mutants`: quorate on failing disks, and with deliberate bugs that have to be detected.
-  `mutant_matrix` measures how fast they are detected.
-- `presets`: options that reproduce published findings.
-- `analysis`: checks a history file, which another program may have written.
-- `reports`: HTML pages about a run. `report_server` shows those of all stored runs.
-- `histories`: the operations of a run, and their file formats.
+- `workloads`: the operations of the clients, the loop that drives them, and their checkers.
+- `hosts`: the machine of a node, and its processes.
+- `mutants`: deliberate bugs in quorate, which have to be detected.
+- `plugins`: how users' adapters and workloads are imported, configured and called.
+- `disks`: disks that fail, fill up and lose power.
+- `clients`: how each kind of system executes the operations.
 - `checkers`: find anomalies in a history. They are pure, and fast enough for hours of history.
-  `garbage_collection` pauses Python's collector for such work.
-- `pytest_plugin`: the fixture `metadata_store`.
+- `histories`: the operations of a run, and their file formats.
 
 Rules:
 

@@ -18,7 +18,7 @@ from jepsen.clients.key_value import Append, Bank, Counter, Keys, Register, Regi
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls, named
 from jepsen.hosts.host import Host
 from jepsen.links.links import Links
-from jepsen.options import Option
+from jepsen.plugins.options import Option
 from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import Processes
 from jepsen.systems.system import System

@@ -12,7 +12,7 @@ import pytest
 from cli.dev.plan import DevPlan
 from cli.offline import recovery_text
 from cli.servers.console.health import Health
-from jepsen.fault_words import GROUPS
+from jepsen.histories.fault_words import GROUPS
 from metadata.cluster import racks, records
 from metadata.cluster.decisions import balance, topics, voters
 from metadata.cluster.errors import MetadataError

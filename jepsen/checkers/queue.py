@@ -30,7 +30,7 @@ from typing import Any, Final
 
 from jepsen.checkers.logs import ASSIGN, SEND, ObservedLog, Record, VersionOrders, polled
 from jepsen.checkers.verdict import Found, Loss, Verdict, collected
-from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import OK, POLL, HistoryCall, Op, mentioned
 
 IDLE_POLLS: Final = 20

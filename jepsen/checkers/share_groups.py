@@ -31,7 +31,7 @@ from jepsen.checkers.deliveries import (
 )
 from jepsen.checkers.logs import SEND
 from jepsen.checkers.verdict import Found, Loss, Verdict, collected
-from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import FAIL, Op
 
 NAMES: Final = {ACCEPT: "accepted", REJECT: "rejected", RELEASE: "released"}

@@ -3,10 +3,10 @@
 from typing import Any, Final
 
 from jepsen.checkers.wall_clocks import DRIFT_EVERY_S
-from jepsen.fault_words import GROUPS
 from jepsen.faults.evidence import on_nodes
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import shuffled
+from jepsen.histories.fault_words import GROUPS
 from jepsen.systems.system import System
 
 JUMP_S: Final = 300.0

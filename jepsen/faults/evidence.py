@@ -4,7 +4,7 @@ run."""
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from jepsen.fault_words import described
+from jepsen.histories.fault_words import described
 from jepsen.hosts.process_tree import State
 from jepsen.systems.system import System
 

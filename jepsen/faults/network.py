@@ -6,10 +6,10 @@ from itertools import cycle
 from random import Random
 from typing import Any, ClassVar, Final
 
-from jepsen.fault_words import GROUPS
 from jepsen.faults.evidence import UNCHECKED, Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import shuffled
+from jepsen.histories.fault_words import GROUPS
 from jepsen.links.links import CLIENT, Effect, Link
 from jepsen.systems.system import System
 

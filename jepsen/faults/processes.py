@@ -5,11 +5,11 @@ from collections.abc import Callable, Collection
 from random import Random
 from typing import ClassVar, Final
 
-from jepsen.fault_words import GROUPS
 from jepsen.faults.evidence import Evidence, of_both, of_kill, of_pause, states
 from jepsen.faults.network import PartitionFault, TrafficEffect, between
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import shuffled
+from jepsen.histories.fault_words import GROUPS
 from jepsen.links.links import Effect
 from jepsen.systems.system import System
 

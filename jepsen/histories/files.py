@@ -14,9 +14,9 @@ from typing import Any, Literal, Self
 
 import msgspec
 
-from jepsen.garbage_collection import gc_disabled
 from jepsen.histories import edn
 from jepsen.histories.foreign import with_defaults
+from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import Op
 from metadata.input import files
 from metadata.input.files import HISTORY, InvalidFile

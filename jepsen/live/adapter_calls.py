@@ -10,13 +10,13 @@ from typing import Any, Final
 
 import trio
 
-from jepsen import deadlines
 from jepsen.clients.client import Unsuitable
-from jepsen.deadlines import Overdue
 from jepsen.hosts.host import RUN_S
+from jepsen.live.user_errors import is_built_in
+from jepsen.plugins import deadlines
+from jepsen.plugins.deadlines import Overdue
 from jepsen.systems.processes import READY_S, STOP_S, Processes
 from jepsen.systems.system import System
-from jepsen.user_errors import is_built_in
 
 BASE_S: Final = 30.0
 """A call may take this long, plus a multiple of `--start-timeout`."""

@@ -20,8 +20,8 @@ import trio
 from jepsen.faults.schedule import FAILOVER_KINDS, FaultSet, failover_fault, forces_failover
 from jepsen.faults.targets import leaders
 from jepsen.live.leaders import ASK_S, GuardedSystem
+from jepsen.live.user_errors import failover_of
 from jepsen.systems.system import System
-from jepsen.user_errors import failover_of
 
 LOOK_S: Final = 1.0
 LATE_LOOKS: Final = 4

@@ -21,10 +21,10 @@ from typing import Any, Final
 import trio
 
 from jepsen.clients.client import Unsuitable
-from jepsen.fault_words import described
 from jepsen.faults import kind_of, new_fault
 from jepsen.faults.processes import NodeFault
 from jepsen.faults.schedule import Fault, fault_sets
+from jepsen.histories.fault_words import described
 from jepsen.histories.operation import HEAL
 from jepsen.links.kafka_relay import RequestFaults
 from jepsen.links.proxies import missing, open_proxies

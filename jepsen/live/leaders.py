@@ -6,9 +6,9 @@ from functools import partial
 from threading import Semaphore
 from typing import Any, Final
 
-from jepsen import deadlines
 from jepsen.clients.client import Unknown
 from jepsen.live.adapter_calls import failure
+from jepsen.plugins import deadlines
 from jepsen.systems.system import System
 
 ASK_S: Final = 20.0

@@ -7,15 +7,15 @@ from typing import Any, Final, Protocol, cast
 
 import trio
 
-from jepsen.deadlines import Overdue
-from jepsen.fault_words import described
 from jepsen.faults import new_fault
 from jepsen.faults.evidence import Evidence, despite_writes
 from jepsen.faults.schedule import AIMED_FAILOVERS, FAILOVER_S_MAX, FaultSet
+from jepsen.histories.fault_words import described
 from jepsen.histories.operation import HEAL
 from jepsen.live.adapter_calls import AdapterCalls, failure
 from jepsen.live.failovers import LeaderChangeWatch
 from jepsen.live.leaders import ASK_DURING_FAULT_S, ASK_S, GuardedSystem, WithKnownLeader
+from jepsen.plugins.deadlines import Overdue
 from jepsen.systems.system import System
 
 NOTICE_S: Final = 1.0

@@ -9,7 +9,7 @@ from typing import Final
 from jepsen.checkers.expectations import expects_of
 from jepsen.checkers.total_queue import ABANDON
 from jepsen.histories.operation import INVOKE, OK
-from jepsen.user_errors import is_built_in
+from jepsen.live.user_errors import is_built_in
 from jepsen.workloads.total_queue import TotalQueue
 from jepsen.workloads.workload import Invocation, Workload
 

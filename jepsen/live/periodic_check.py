@@ -24,7 +24,7 @@ async def check_periodically(directory: Path, found: Callable[[dict[str, int]], 
     there are any, call `found` with the number of occurrences of each."""
     start = partial(
         trio.run_process,
-        launcher.command("jepsen.checker_process", str(directory)),
+        launcher.command("jepsen.live.checker_process", str(directory)),
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         check=False,

@@ -15,9 +15,7 @@ from typing import Any, Final
 
 import trio
 
-from jepsen import deadlines
 from jepsen.clients.client import AsyncClient, Unsuitable
-from jepsen.fault_words import DEFAULT_FAULTS
 from jepsen.faults import evidence, inconclusive, is_between_nodes
 from jepsen.faults.network import OF_CLIENTS
 from jepsen.faults.schedule import (
@@ -37,6 +35,7 @@ from jepsen.faults.schedule import (
     random_faults_s,
 )
 from jepsen.faults.targets import leaders
+from jepsen.histories.fault_words import DEFAULT_FAULTS
 from jepsen.histories.operation import FAIL, HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.adapter_calls import AdapterCalls
 from jepsen.live.failovers import LeaderChangeWatch
@@ -45,13 +44,14 @@ from jepsen.live.not_tried import HURRIED, IN_TURN, NO_TIME, NotTried
 from jepsen.live.periodic_check import check_periodically
 from jepsen.live.roles import roles_of, spare_writer_interval_s
 from jepsen.live.threaded_client import ThreadedClient
+from jepsen.live.user_errors import failover_of, is_built_in, leader_of
+from jepsen.plugins import deadlines
 from jepsen.systems.kafka_compatible import KafkaCompatible
 from jepsen.systems.processes import Processes
 from jepsen.systems.system import System
-from jepsen.user_errors import failover_of, is_built_in, leader_of
-from jepsen.workers import READER_SHARE, ClientWorker, RunContext
 from jepsen.workloads.results import results_of
 from jepsen.workloads.total_queue import TotalQueue
+from jepsen.workloads.workers import READER_SHARE, ClientWorker, RunContext
 from jepsen.workloads.workload import FollowsFaults, Invocation, Workload
 
 log = logging.getLogger(__name__)

@@ -12,7 +12,7 @@ from typing import Any, Final
 import trio
 
 from jepsen.clients.client import Client, Unknown
-from jepsen.user_errors import check_client, check_result
+from jepsen.live.user_errors import check_client, check_result
 from jepsen.workloads.results import ResultShape
 
 log = logging.getLogger(__name__)

@@ -9,7 +9,7 @@ faults reveal a bug with fewer than about a third of the seeds, it gets a script
 from collections.abc import Iterable
 from typing import Final, Literal, NamedTuple
 
-from jepsen.fault_words import DEFAULT_FAULTS
+from jepsen.histories.fault_words import DEFAULT_FAULTS
 
 Level = Literal["simulated", "live"]
 

@@ -1,6 +1,7 @@
 """HTML reports of runs. Each is a single file without scripts, and needs no network.
 
-`report` creates the page from a run's results and history. Its parts are:
+`run_directories` creates and reads the directories of runs. `report` creates the page from a run's
+results and history. Its parts are:
 
 - `losses`: the acknowledged writes that were lost.
 - `anomalies`, with their meanings from `glossary`, and links to their `moments` in the history.

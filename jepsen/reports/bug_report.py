@@ -11,8 +11,8 @@ from itertools import islice, starmap
 from pathlib import Path
 from typing import Any, Final
 
-from jepsen.fault_words import described
 from jepsen.histories import files
+from jepsen.histories.fault_words import described
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
 from jepsen.reports import anomalies, losses, moments, timeline
 from jepsen.reports.fault_windows import windows

@@ -5,7 +5,7 @@ from math import floor, log10
 from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
-from jepsen.fault_words import described
+from jepsen.histories.fault_words import described
 from jepsen.reports.fault_windows import FaultWindow
 from jepsen.reports.markup import brief, element
 

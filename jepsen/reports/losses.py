@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 from xml.etree.ElementTree import Element
 
-from jepsen.fault_words import described
+from jepsen.histories.fault_words import described
 from jepsen.histories.operation import Op, spans
 from jepsen.reports.fault_windows import FaultWindow
 from jepsen.reports.markup import brief, element, table

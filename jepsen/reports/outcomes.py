@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
-from jepsen.fault_words import of_row
+from jepsen.histories.fault_words import of_row
 from jepsen.histories.operation import FAIL, INFO, OK
 from jepsen.reports.markup import element
 

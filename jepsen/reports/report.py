@@ -9,8 +9,8 @@ from typing import Any, Final
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
-from jepsen.fault_words import DEFAULT_FAULTS, described
-from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.fault_words import DEFAULT_FAULTS, described
+from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import INVOKE, NEMESIS, OK, Op
 from jepsen.reports import anomalies, losses, moments, offsets, timeline
 from jepsen.reports.fault_windows import FaultWindow, windows

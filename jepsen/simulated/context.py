@@ -9,8 +9,8 @@ from typing import Any, Final, NamedTuple
 from jepsen.clients.client import AsyncClient
 from jepsen.histories.operation import HEAL, INFO, NEMESIS, RUN, Op
 from jepsen.simulated.system import SimSystem
-from jepsen.workers import RunContext
 from jepsen.workloads import share
+from jepsen.workloads.workers import RunContext
 from jepsen.workloads.workload import Invocation, Workload
 from partitions.testing.copies import Violation
 from partitions.testing.network import US

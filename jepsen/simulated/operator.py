@@ -16,7 +16,7 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from jepsen.runs import ADMINISTRATION
+from jepsen.live.runs import ADMINISTRATION
 from jepsen.simulated import mistakes, store, tiering
 from jepsen.simulated.client import TOPIC
 from jepsen.simulated.context import SimulatedContext

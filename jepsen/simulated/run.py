@@ -21,9 +21,9 @@ from jepsen.simulated.mistakes import COPY, LOSSES, MISTAKES
 from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.schedule import ScheduledFault
 from jepsen.simulated.system import FaultedBrokers, SimSystem
-from jepsen.workers import ClientWorker
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.queue import QueueWorkload
+from jepsen.workloads.workers import ClientWorker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import (
     check_copies,

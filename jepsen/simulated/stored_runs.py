@@ -6,8 +6,9 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Final
 
-from jepsen import run_directories, runs
 from jepsen.histories import files
+from jepsen.live import runs
+from jepsen.reports import run_directories
 from jepsen.simulated.runner import RunOutcome
 
 TRACE: Final = "trace.txt"

@@ -13,7 +13,7 @@ are child processes. `brokers` extends it for Kafka's protocol, with `kafka_clie
 
 from typing import Final
 
-from jepsen.plugins import PluginTable
+from jepsen.plugins.table import PluginTable
 from jepsen.systems.etcd import Etcd
 from jepsen.systems.kafka import KafkaAcksOne, KafkaSystem
 from jepsen.systems.kafka_compatible import KafkaCompatible

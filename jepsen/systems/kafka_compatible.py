@@ -16,7 +16,7 @@ from jepsen.clients.kafka import NAME, ONCE
 from jepsen.hosts.host import RUN_S
 from jepsen.hosts.process_tree import State
 from jepsen.links.links import Links
-from jepsen.options import Option
+from jepsen.plugins.options import Option
 from jepsen.systems.brokers import BrokerSystem
 from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import POLL_S

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import ClassVar, Final
 
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
-from jepsen.options import Option
+from jepsen.plugins.options import Option
 from jepsen.systems.processes import Processes
 
 MODELS: Final = {

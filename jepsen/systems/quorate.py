@@ -19,7 +19,7 @@ from jepsen.clients.client import Client, Failed, Unsuitable
 from jepsen.clients.delays import DelayClient
 from jepsen.clients.kafka import ONCE, REPLICAS_MAX
 from jepsen.links.links import Links
-from jepsen.options import Option
+from jepsen.plugins.options import Option
 from jepsen.systems.brokers import BrokerSystem
 from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import READY_S

@@ -9,7 +9,7 @@ from typing import Any, ClassVar, Final
 
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.lock_holders import APIS, EMBEDDABLE, TTL_S, HolderClient, connected
-from jepsen.options import Option
+from jepsen.plugins.options import Option
 from jepsen.systems.store import StoreSystem
 from raftlog import launcher
 

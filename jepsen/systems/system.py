@@ -26,7 +26,7 @@ class System(Protocol):
     An adapter may omit `node_count` and `promised_model`, and the methods that show the effects of
     faults: `process_state`, `current_leaders` and `current_replicas`. It may also have:
 
-    - options for the command line (`jepsen.options`);
+    - options for the command line (`jepsen.plugins.options`);
     - the class method `refuses(fault)`, which returns why a fault must not be injected, or "";
     - `own_fault(nodes, begins=...)`, which begins and ends the fault `command`;
     - `left_behind`, sentences on what `stop` could not remove;

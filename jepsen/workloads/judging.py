@@ -12,7 +12,7 @@ from jepsen.checkers.refusals import Refusals
 from jepsen.checkers.send_order import SendOrder
 from jepsen.checkers.verdict import Verdict, merged
 from jepsen.clients.client import Unsuitable
-from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import Op
 from jepsen.workloads import odd_values
 from jepsen.workloads.results import results_of

@@ -16,17 +16,17 @@ import pytest
 import trio
 
 from cli.commands.jepsen.run import run as run_command
-from jepsen import workers
 from jepsen.adapter import Option
 from jepsen.clients.client import Client, Failed, Unsuitable
 from jepsen.faults.schedule import FaultSet
 from jepsen.histories.operation import Op
 from jepsen.live import adapter_calls, periodic_check, runner
 from jepsen.live.nemesis import LiveNemesis
-from jepsen.presets import PRESETS, Preset
 from jepsen.reports import bug_report
 from jepsen.systems import SYSTEMS
 from jepsen.systems.system import System
+from jepsen.tools.presets import PRESETS, Preset
+from jepsen.workloads import workers
 from raftlog import __version__
 from tests.kits.cli.runner import Result, Runner
 from tests.kits.memory_system import Memory, MemorySystem, RefusingClient

@@ -21,7 +21,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from jepsen import analysis
 from jepsen.checkers import linearizability
 from jepsen.checkers.models import IMPOSSIBLE, REGISTER, Model, State
 from jepsen.checkers.verdict import Verdict
@@ -29,6 +28,7 @@ from jepsen.histories import files
 from jepsen.histories.foreign import completed
 from jepsen.histories.operation import Op
 from jepsen.reports.outcomes import WORDS
+from jepsen.tools import analysis
 
 Compared = tuple[str, bool, Verdict]
 """The name of a history, the verdict of its repository, and ours."""

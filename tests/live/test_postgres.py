@@ -12,7 +12,7 @@ from shutil import which
 import pytest
 
 from jepsen.adapter import FAIL, INVOKE, OK, Failed, Op
-from jepsen.runs import workloads_of
+from jepsen.live.runs import workloads_of
 from jepsen.systems.postgres import Postgres
 from jepsen.workloads import WORKLOADS
 from tests.kits.live.cluster import ROOT

@@ -13,7 +13,7 @@ from cli.terminal.output import emit_rows, note
 from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
-    from jepsen.mutant_matrix import MatrixRow
+    from jepsen.tools.mutant_matrix import MatrixRow
 
 COLUMNS: Final = {
     "mutant": "MUTANT",
@@ -47,8 +47,8 @@ def mutants(names: Sequence[str], level: str | None, times: int, store: Path, ou
     MEDIAN counts the seeds of a simulation, or the seconds of a live run, until the bug was
     detected. Exits with 1 if a mutant (a planted bug) that should be detected was not.
     """
-    from jepsen.mutant_matrix import matrix
     from jepsen.mutants.trials import TRIALS
+    from jepsen.tools.mutant_matrix import matrix
 
     trials = [each for each in TRIALS if not names or each.mutant in names]
     trials = [each for each in trials if level in (None, each.level)]

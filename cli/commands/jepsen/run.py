@@ -30,8 +30,8 @@ from partitions.clients.tools.errors import Failed
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict
     from jepsen.live.runner import LivePlan, RunProgress, Watch
+    from jepsen.live.runs import RunOptions
     from jepsen.remote.logins import Ssh
-    from jepsen.runs import RunOptions
     from jepsen.systems.brokers import ClientSecurity
 
 WEEK_S: Final = 604_800
@@ -106,7 +106,7 @@ def _client_security(path: Path | None, systems: Sequence[str]) -> ClientSecurit
 def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> None:
     """Apply the named preset (a stored set of options that reproduces a published finding), by
     making its values the defaults of the command's other options."""
-    from jepsen.presets import PRESETS
+    from jepsen.tools.presets import PRESETS
 
     if name is not None:
         preset = PRESETS[name]
@@ -117,7 +117,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 @click.command(epilog="Example: quorate jepsen run --nemesis kill,pause")
 @click.option(
     "--preset",
-    type=choice("jepsen.presets:PRESETS"),
+    type=choice("jepsen.tools.presets:PRESETS"),
     callback=_preset,
     is_eager=True,
     expose_value=False,
@@ -216,8 +216,8 @@ def run(
     output: str,
 ) -> None:
     """Start a system, run clients under faults, heal all faults, and check the history."""
-    from jepsen import runs
     from jepsen.clients.client import Unsuitable
+    from jepsen.live import runs
     from jepsen.live.runner import LivePlan
 
     workload = workload or next(iter(runs.workloads_of(system)), None)
@@ -256,8 +256,8 @@ def _is_default(parameter: str) -> bool:
 
 
 def _make(options: RunOptions, directory: Path, watch: Watch, results: JUnitFile) -> Verdict:
-    from jepsen import runs
-    from jepsen.options import recorded
+    from jepsen.live import runs
+    from jepsen.plugins.options import recorded
     from jepsen.systems import SYSTEMS
 
     values = recorded(SYSTEMS[options.system], options.system_options)
@@ -277,8 +277,8 @@ def _options(
     system: str, given: Mapping[str, str], workload: str, plan: LivePlan, nodes: int | None = None
 ) -> RunOptions:
     """Build the options of a run, taking the default node count and model from the system."""
-    from jepsen import runs
     from jepsen.clients.client import Unsuitable
+    from jepsen.live import runs
 
     try:
         adapter = runs.adapter_of(system, given)
@@ -360,8 +360,8 @@ def test_all(
     output: str,
 ) -> None:
     """Run every workload that a system supports, under all faults."""
-    from jepsen import runs
     from jepsen.checkers.verdict import worst
+    from jepsen.live import runs
     from jepsen.live.not_tried import NOT_TRIED
     from jepsen.reports.outcomes import WORDS
 
@@ -398,9 +398,9 @@ def _all_runs(
     A system gets only those of the `given` options that it declares. An option that no system
     declares is passed to all of them, so that it is reported as unknown.
     """
-    from jepsen import runs
+    from jepsen.live import runs
     from jepsen.live.runner import LivePlan
-    from jepsen.options import declared
+    from jepsen.plugins.options import declared
     from jepsen.systems import SYSTEMS
 
     known = {system: declared(SYSTEMS[system]) for system in systems}

@@ -14,9 +14,9 @@ from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
-    from jepsen.analysis import AnalysisOptions
     from jepsen.checkers.verdict import Verdict
     from jepsen.histories.foreign import Completed
+    from jepsen.tools.analysis import AnalysisOptions
 
 MODEL: Final = "consistency_model"
 LONG_BYTES: Final = 50_000_000
@@ -37,7 +37,7 @@ def _json(ctx: click.Context, param: click.Parameter, text: str | None) -> Any:
 @click.argument("path", type=UserPath(exists=True))
 @click.option(
     "--workload",
-    type=choice("jepsen.analysis:NAMES"),
+    type=choice("jepsen.tools.analysis:NAMES"),
     help="The workload that a history file records: any workload of `run`, or list-append, "
     "cas-register, multi-register, mutex or set-full.",
 )
@@ -72,7 +72,7 @@ def analyze(
     you check a file, or check a run under another consistency model, a new report is saved in the
     directory of --store.
     """
-    from jepsen import analysis
+    from jepsen.tools import analysis
     from jepsen.workloads import odd_values
 
     if junit is not None and junit.exists() and junit.samefile(path):
@@ -99,14 +99,15 @@ def analyze(
 def _judge(
     path: Path, stored: dict[str, Any], options: AnalysisOptions, edn: Path | None
 ) -> tuple[Completed, Verdict]:
-    from jepsen import analysis, run_directories
     from jepsen.clients.client import Unsuitable
     from jepsen.histories import files
     from jepsen.histories.edn import write
     from jepsen.histories.foreign import Completed, completed
+    from jepsen.reports import run_directories
+    from jepsen.tools import analysis
 
     if stored:
-        from jepsen import runs  # takes a second, which a file does not wait for
+        from jepsen.live import runs  # takes a second, which a file does not wait for
     try:
         _progress("checking the history", path)
         history = run_directories.history_of(path) if stored else files.read(path)
@@ -137,7 +138,7 @@ def _progress(step: str, path: Path) -> None:
 
 
 def _stored(directory: Path, workload: str | None) -> dict[str, Any]:
-    from jepsen import run_directories
+    from jepsen.reports import run_directories
 
     results = run_directories.read_results(directory)
     if "file" in results:
@@ -148,7 +149,7 @@ def _stored(directory: Path, workload: str | None) -> dict[str, Any]:
 
 
 def _options(workload: str | None, model: str | None, initial: Any) -> AnalysisOptions:
-    from jepsen.analysis import WITH_INITIAL, AnalysisOptions
+    from jepsen.tools.analysis import WITH_INITIAL, AnalysisOptions
 
     if workload is None:
         raise click.UsageError("A history file does not name its workload: add --workload.")
@@ -159,8 +160,8 @@ def _options(workload: str | None, model: str | None, initial: Any) -> AnalysisO
 
 
 def _listed(directory: Path) -> dict[str, Any]:
-    from jepsen import run_directories
     from jepsen.clients.client import Unsuitable
+    from jepsen.reports import run_directories
     from jepsen.reports.outcomes import word
 
     try:
@@ -180,7 +181,7 @@ def _listed(directory: Path) -> dict[str, Any]:
 @output_option
 def list_(store: Path, output: str) -> None:
     """List the stored runs, the oldest first."""
-    from jepsen import run_directories
+    from jepsen.reports import run_directories
 
     rows = [_listed(directory) for directory in run_directories.runs(store)]
     columns = {"run": "RUN", "seed": "SEED", "faults": "FAULTS", "verdict": "VERDICT"}
@@ -200,7 +201,7 @@ def list_(store: Path, output: str) -> None:
 def serve(store: Path, host: str, port: int) -> None:
     """Serve the stored runs and their reports over HTTP."""
     from jepsen.clients.client import Unsuitable
-    from jepsen.report_server import ReportServer
+    from jepsen.tools.report_server import ReportServer
 
     try:
         server = ReportServer((host, port), store)

@@ -37,7 +37,7 @@ class Suite(click.Group):
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the subcommand. Threads that an adapter leaves behind do not keep it from exiting."""
-        from jepsen import deadlines
+        from jepsen.plugins import deadlines
 
         before = set(threading.enumerate())
         try:
@@ -141,7 +141,7 @@ store_option = click.option(
 
 def check_model(workload: str, model: str | None) -> None:
     """Refuse a consistency model that the workload cannot check."""
-    from jepsen import analysis
+    from jepsen.tools import analysis
 
     try:
         analysis.check_model(workload, model)

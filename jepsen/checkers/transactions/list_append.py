@@ -19,7 +19,7 @@ from jepsen.checkers.transactions.differences import around, first_difference, l
 from jepsen.checkers.transactions.explanations import AnomalyFinding, examples
 from jepsen.checkers.transactions.isolation import STRICT, broken, verdict_of
 from jepsen.checkers.verdict import Verdict
-from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import FAIL, OK, Op, mention
 
 APPEND: Final = "append"

@@ -18,7 +18,7 @@ from jepsen.checkers.transactions import cycles
 from jepsen.checkers.transactions.dependencies import WR, Edges, HistoryTransactions
 from jepsen.checkers.transactions.explanations import examples
 from jepsen.checkers.verdict import Verdict
-from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import OK, POLL, Op, spans
 
 

@@ -14,7 +14,7 @@ from jepsen.checkers.transactions.differences import label
 from jepsen.checkers.transactions.explanations import AnomalyFinding, examples
 from jepsen.checkers.transactions.isolation import STRICT, verdict_of
 from jepsen.checkers.verdict import Verdict
-from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import FAIL, OK, Op
 
 _Reads = dict[frozenset[tuple[Any, Any]], int]

@@ -3,9 +3,9 @@ import json
 import pytest
 
 from cli.main import main
-from jepsen import runs
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
+from jepsen.live import runs
 from jepsen.simulated import RunOutcome, SimulationPlan
 from jepsen.simulated.stored_runs import save
 from jepsen.workloads import judging

@@ -4,11 +4,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from jepsen import runs
 from jepsen.adapter import Expects, Failed, Op, Register, Verdict
 from jepsen.clients.client import number_in
-from jepsen.workers import Awaited
+from jepsen.live import runs
 from jepsen.workloads import WORKLOADS, judging
+from jepsen.workloads.workers import Awaited
 from tests.jepsen.checkers.histories import history
 from tests.jepsen.checkers.timed_histories import HEAL, KILL
 from tests.jepsen.checkers.timed_histories import history as timed

@@ -4,8 +4,8 @@ import json
 from functools import cache
 from random import Random
 
-from jepsen import runs
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
+from jepsen.live import runs
 from jepsen.simulated import run_seed
 from jepsen.workloads import WORKLOADS
 from partitions.testing.logs import quiet_logs

@@ -11,8 +11,8 @@ import metadata
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.key_value import CLIENTS
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
-from jepsen.workers import ClientWorker, RunContext
 from jepsen.workloads import WORKLOADS
+from jepsen.workloads.workers import ClientWorker, RunContext
 from metadata.store.errors import OutcomeUnknown, StoreError
 from metadata.store.host.store import Store
 from tests.kits.store import virtual_hosts

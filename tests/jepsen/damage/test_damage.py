@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
-from jepsen import runs
 from jepsen.checkers.coverage import CUT
 from jepsen.checkers.logs import polled
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
+from jepsen.live import runs
 from jepsen.workloads import WORKLOADS, judging
 from tests.jepsen.damage.damages import SHAPES, damages, silenced
 from tests.jepsen.damage.harmless import excuse

@@ -12,11 +12,11 @@ from unittest import mock
 
 import pytest
 
-from jepsen import runs
 from jepsen.clients.client import Unsuitable
 from jepsen.disks import mounts, volumes
 from jepsen.disks.volumes import ImageVolume, Volumes
 from jepsen.faults import inconclusive
+from jepsen.live import runs
 from jepsen.live.runner import LivePlan
 from jepsen.systems.processes import Processes
 from jepsen.workloads.register import RegisterWorkload

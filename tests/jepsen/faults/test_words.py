@@ -1,9 +1,9 @@
 import pytest
 
-from jepsen import fault_words as words
-from jepsen.fault_words import described, of_row
 from jepsen.faults import FAULTS
 from jepsen.faults.network import SHAPES
+from jepsen.histories import fault_words as words
+from jepsen.histories.fault_words import described, of_row
 
 
 @pytest.mark.parametrize(

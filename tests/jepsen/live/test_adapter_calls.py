@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from jepsen import runs
+from jepsen.live import runs
 from tests.kits.isolation import python_path
 from tests.kits.live.cluster import ROOT
 from tests.kits.live.waiting import wait_for
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.live, pytest.mark.guard]
 ADAPTER = """
 import contextlib, itertools, os, signal, sqlite3, threading, time
 from pathlib import Path
-from jepsen import deadlines
+from jepsen.plugins import deadlines
 from jepsen.adapter import Failed, Processes
 from jepsen.live import adapter_calls, leaders
 

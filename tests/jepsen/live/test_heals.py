@@ -5,9 +5,9 @@ import threading
 
 import pytest
 
-from jepsen import deadlines
 from jepsen.live.adapter_calls import AdapterCalls
 from jepsen.live.runner import LivePlan, LiveRun
+from jepsen.plugins import deadlines
 from jepsen.workloads.register import RegisterWorkload
 from tests.kits.live.waiting import wait_for
 from tests.kits.memory_system import MemorySystem

@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 import trio
 
-from jepsen import workers
 from jepsen.checkers.expectations import UNDECLARED
 from jepsen.clients.client import Client, Failed, Unknown
 from jepsen.faults.evidence import UNCHECKED
@@ -22,7 +21,7 @@ from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, call
 from jepsen.links.links import Links
 from jepsen.live import adapter_calls, runner, threaded_client
 from jepsen.live.runner import LivePlan, LiveRun
-from jepsen.workloads import WORKLOADS
+from jepsen.workloads import WORKLOADS, workers
 from jepsen.workloads.register import RegisterWorkload
 from jepsen.workloads.workload import Invocation
 from tests.kits.memory_system import Logs, MemorySystem

@@ -12,27 +12,27 @@ import trio
 import trio.testing
 
 from cli.commands.jepsen.run import run as run_command
-from jepsen import deadlines, runs
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
-from jepsen.fault_words import DEFAULT_FAULTS
 from jepsen.faults import inconclusive
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.network import between
 from jepsen.faults.schedule import FaultSet
+from jepsen.histories.fault_words import DEFAULT_FAULTS
 from jepsen.histories.operation import HEAL, NEMESIS
 from jepsen.links.kinds import KINDS
 from jepsen.links.links import CLIENT as CLIENT_NODE
 from jepsen.links.links import Links
-from jepsen.live import not_tried, runner
+from jepsen.live import not_tried, runner, runs
 from jepsen.live.nemesis import LiveNemesis
 from jepsen.live.not_tried import NOT_TRIED
 from jepsen.live.runner import LivePlan, LiveRun
-from jepsen.options import configured
+from jepsen.live.user_errors import failover_of
+from jepsen.plugins import deadlines
+from jepsen.plugins.options import configured
 from jepsen.reports.fault_windows import windows
 from jepsen.systems import SYSTEMS
 from jepsen.systems.processes import Processes
-from jepsen.user_errors import failover_of
 from jepsen.workloads.register import RegisterWorkload
 from raftlog import free_ports
 from tests.kits.memory_system import LEADER, MemorySystem

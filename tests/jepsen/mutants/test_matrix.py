@@ -2,10 +2,10 @@ from math import inf
 
 import pytest
 
-from jepsen.mutant_matrix import Caught, row
 from jepsen.mutants import BUGS, MUTANTS
 from jepsen.mutants.trials import LIVE, SIMULATED, TRIALS, Trial
 from jepsen.reports.glossary import MEANINGS
+from jepsen.tools.mutant_matrix import Caught, row
 
 TRIAL = Trial("never-sync", "live", "power", "ended")
 ENGINE = {4, 17, 18}

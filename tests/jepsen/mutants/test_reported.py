@@ -2,8 +2,8 @@
 
 import pytest
 
-from jepsen import runs
-from jepsen.fault_words import DEFAULT_FAULTS
+from jepsen.histories.fault_words import DEFAULT_FAULTS
+from jepsen.live import runs
 from jepsen.live.runner import LivePlan
 from jepsen.mutants.trials import REPORTED
 

@@ -5,10 +5,10 @@ from random import Random
 
 import pytest
 
-from jepsen import analysis
 from jepsen.histories.foreign import completed
 from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.reports.glossary import MEANINGS
+from jepsen.tools import analysis
 from jepsen.workloads import WORKLOADS
 from tests.jepsen.checkers.transactions.store import Store
 from tests.jepsen.workloads import services

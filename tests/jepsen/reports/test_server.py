@@ -6,10 +6,11 @@ from threading import Thread
 
 import pytest
 
-from jepsen import run_directories, runs
 from jepsen.checkers.verdict import Verdict
+from jepsen.live import runs
 from jepsen.live.runner import LivePlan
-from jepsen.report_server import ReportServer
+from jepsen.reports import run_directories
+from jepsen.tools.report_server import ReportServer
 
 SECRET = "secret"
 

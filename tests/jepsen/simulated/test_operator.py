@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from jepsen.runs import ADMINISTRATION
+from jepsen.live.runs import ADMINISTRATION
 from jepsen.simulated import SimulationPlan, mistakes, simulate
 from partitions.broker.replicas.preferred_leaders import PreferredLeaders
 from partitions.testing import SimCluster

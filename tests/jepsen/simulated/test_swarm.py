@@ -26,8 +26,8 @@ from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.ledgers import DELAY_TOPIC_CONFIGS
 from jepsen.simulated.swarm.watches import check_rest
 from jepsen.simulated.sweep import sweep, sweep_for
-from jepsen.workers import Awaited
 from jepsen.workloads.offsets import OffsetsWorkload
+from jepsen.workloads.workers import Awaited
 from metadata.cluster.settings.delays import DELAY_TARGET
 from metadata.cluster.settings.effective import TopicConfig
 from metadata.cluster.settings.topics import IMPORT_SOURCE

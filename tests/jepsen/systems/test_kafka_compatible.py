@@ -4,10 +4,10 @@ from contextlib import closing
 
 import pytest
 
-from jepsen import runs
 from jepsen.clients.client import Unsuitable
 from jepsen.faults import FAULTS
 from jepsen.faults.inconclusive import NO_EFFECT_SEEN
+from jepsen.live import runs
 from jepsen.live.runner import LivePlan
 from jepsen.systems.kafka_clients import KafkaClients
 from partitions.clients.kafka import topics

@@ -4,9 +4,9 @@ import subprocess
 
 import pytest
 
-from jepsen import run_directories
 from jepsen.clients.lock_holders import EMBEDDABLE
 from jepsen.live.fixture_store import store_cluster
+from jepsen.reports import run_directories
 from raftlog import launcher
 from tests.kits.store.ways_to_hold import WAYS
 

@@ -5,8 +5,8 @@ from collections import defaultdict
 import pytest
 
 from jepsen.clients.client import Failed
-from jepsen.fault_words import DEFAULT_FAULTS
 from jepsen.faults import inconclusive
+from jepsen.histories.fault_words import DEFAULT_FAULTS
 from jepsen.histories.operation import INVOKE
 from jepsen.live import not_tried
 from jepsen.live.not_tried import NOT_TRIED

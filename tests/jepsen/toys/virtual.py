@@ -11,17 +11,17 @@ from unittest.mock import patch
 import trio
 import trio.testing
 
-from jepsen import deadlines, runs
 from jepsen.checkers.verdict import Verdict
 from jepsen.disks.disks import Disks
 from jepsen.faults import FAULTS, processes
-from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
-from jepsen.live import runner
+from jepsen.live import runner, runs
 from jepsen.live.runner import LivePlan, LiveRun
+from jepsen.plugins import deadlines
 from jepsen.systems.clocks import Clocks
-from jepsen.workers import ClientWorker
 from jepsen.workloads import WORKLOADS
+from jepsen.workloads.workers import ClientWorker
 from tests.jepsen.toys.clock import Clock
 from tests.jepsen.toys.cluster import FAILOVER_S, Cluster, Connection
 from tests.jepsen.toys.services import Leases, State

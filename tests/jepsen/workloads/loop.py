@@ -5,7 +5,7 @@ from random import Random
 
 from jepsen.clients.client import Client, Failed
 from jepsen.histories.operation import FAIL, INVOKE, OK, Op
-from jepsen.user_errors import check_result
+from jepsen.live.user_errors import check_result
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.results import results_of
 from jepsen.workloads.workload import Invocation, Workload

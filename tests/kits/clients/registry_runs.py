@@ -7,8 +7,8 @@ from typing import Any
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.schemas import number_of, text_of
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
-from jepsen.workers import ClientWorker, RunContext
 from jepsen.workloads import WORKLOADS
+from jepsen.workloads.workers import ClientWorker, RunContext
 from partitions.clients.registry.checks import SchemaDraft
 from partitions.clients.registry.codes import NOT_CHANGED, RegistryRefusal
 from tests.kits.clients.registry import SECOND_US, TOPIC, Instance, Killed, started

@@ -6,8 +6,8 @@ from contextlib import suppress
 
 import pytest
 
-from jepsen import runs
 from jepsen.clients.schemas import text_of
+from jepsen.live import runs
 from partitions.clients.kafka import ClientError, configs, topics
 from partitions.clients.registry import reader, topic, writer
 from partitions.clients.registry.checks import Basis

@@ -22,7 +22,6 @@ from jepsen.checkers.coverage import CUT, READ_BACK, TIERING, UPLOADED, doubt_ti
 from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
-from jepsen.deadlines import CRASH, INTERRUPTED, Overdue, in_main_thread
 from jepsen.disks.volumes import Volumes
 from jepsen.faults import evidence, inconclusive, kind_of, prepare
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
@@ -35,12 +34,14 @@ from jepsen.live.adapter_calls import AdapterCalls, start_limit_s
 from jepsen.live.not_tried import NOT_TRIED
 from jepsen.live.roles import WRITERS
 from jepsen.live.runner import LivePlan, LiveRun, Watch, has_network
-from jepsen.options import configured, recorded, secret_values
+from jepsen.live.user_errors import check_system, explained, failover_of, is_built_in, new_workload
+from jepsen.plugins.deadlines import CRASH, INTERRUPTED, Overdue, in_main_thread
+from jepsen.plugins.options import configured, recorded, secret_values
 from jepsen.remote.logins import Ssh
 from jepsen.reports import bug_report, secrets
 from jepsen.reports.outcomes import WORDS
 from jepsen.reports.report import report
-from jepsen.run_directories import (
+from jepsen.reports.run_directories import (
     HISTORY,
     REPORT,
     RESULTS,
@@ -55,7 +56,6 @@ from jepsen.systems.processes import Processes
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.systems.system import NODES, System
-from jepsen.user_errors import check_system, explained, failover_of, is_built_in, new_workload
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
 
@@ -103,7 +103,7 @@ class RunOptions(NamedTuple):
     """The history is checked against this consistency model, such as `strict-serializable`. With
     None, the workload checks its default model."""
     system_options: Mapping[str, str] = MappingProxyType({})
-    """The unparsed values of the adapter's own options, by name (see `jepsen.options`)."""
+    """The unparsed values of the adapter's own options, by name (see `jepsen.plugins.options`)."""
     ssh: Ssh | None = None
     """How to reach the machines of the nodes; None if the nodes run on this machine."""
     client_security: ClientSecurity | None = None

@@ -14,8 +14,9 @@ from typing import Any, Final
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
-from jepsen import run_directories, runs
 from jepsen.clients.client import Unsuitable
+from jepsen.live import runs
+from jepsen.reports import run_directories
 from jepsen.reports.markup import POLICY, element, page, table
 from jepsen.reports.outcomes import badge
 

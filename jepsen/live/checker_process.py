@@ -1,6 +1,6 @@
 """Checks the history of a run, finished or not, each time a line arrives on standard input.
 
-    python -m jepsen.checker_process DIRECTORY
+    python -m jepsen.live.checker_process DIRECTORY
 
 Each answer is a JSON object with the number of occurrences of each anomaly.
 """
@@ -9,7 +9,8 @@ import json
 import sys
 from pathlib import Path
 
-from jepsen import run_directories, runs
+from jepsen.live import runs
+from jepsen.reports import run_directories
 
 
 def main(directory: Path) -> None:

@@ -5,19 +5,19 @@ from types import SimpleNamespace
 
 import pytest
 
-from jepsen import runs
 from jepsen.adapter import Expects
 from jepsen.clients.client import Unknown, Unsuitable
+from jepsen.live import runs
 from jepsen.live.runner import LivePlan
+from jepsen.live.user_errors import TRACEBACK, check_result, check_system, new_workload
 from jepsen.systems import SYSTEMS
 from jepsen.systems.processes import Processes
-from jepsen.user_errors import TRACEBACK, check_result, check_system, new_workload
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.results import RESULTS, table
 from tests.kits.memory_system import MemorySystem
 
 OPERATIONS = [(kind, f) for kind, results in RESULTS.items() for f in results]
-PAGE = Path(__file__).parents[2] / "docs/jepsen/adapters.md"
+PAGE = Path(__file__).parents[3] / "docs/jepsen/adapters.md"
 
 
 @pytest.mark.parametrize(("kind", "f"), OPERATIONS)

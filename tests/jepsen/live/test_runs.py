@@ -6,16 +6,17 @@ from pathlib import Path
 
 import pytest
 
-from jepsen import run_directories, runs, workers
 from jepsen.clients.client import Client, Unsuitable
 from jepsen.faults import inconclusive
 from jepsen.histories.files import Recorder
 from jepsen.histories.operation import INVOKE, OK, Op
 from jepsen.links.kinds import KINDS
 from jepsen.links.links import Links
-from jepsen.live import adapter_calls, runner
+from jepsen.live import adapter_calls, runner, runs
 from jepsen.live.runner import LivePlan, RunProgress
+from jepsen.reports import run_directories
 from jepsen.systems import SYSTEMS
+from jepsen.workloads import workers
 from jepsen.workloads.register import RegisterWorkload
 from raftlog import free_ports
 from tests.kits.memory_system import MemorySystem, RefusingClient

@@ -2,7 +2,7 @@ import gc
 
 import pytest
 
-from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.garbage_collection import gc_disabled
 
 
 def test_the_collector_works_again_afterwards() -> None:

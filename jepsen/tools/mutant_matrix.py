@@ -11,7 +11,7 @@ from pathlib import Path
 from statistics import median_low
 from typing import Final, NamedTuple
 
-from jepsen import runs
+from jepsen.live import runs
 from jepsen.live.runner import LivePlan
 from jepsen.mutants.table import MUTANTS
 from jepsen.mutants.trials import Trial

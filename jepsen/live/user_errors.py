@@ -39,7 +39,7 @@ def check_system(name: str, system: type) -> None:
 
 def is_built_in(system: object) -> bool:
     """Return whether the system's adapter comes with the suite, and has no class of a user's."""
-    return all(each.__module__.startswith(f"{__package__}.") for each in type(system).__mro__[:-1])
+    return all(each.__module__.startswith("jepsen.") for each in type(system).__mro__[:-1])
 
 
 def failover_of(system: object) -> float | None:
@@ -136,7 +136,7 @@ def explained(classes: Iterable[Any], directory: Path) -> Iterator[None]:
     `directory`. Built-in classes do not count: their errors are our bugs, and propagate unchanged.
     """
     modules = (sys.modules.get(each.__module__) for each in classes)
-    ours = Path(__file__).parent
+    ours = Path(__file__).parents[1]
     files = {Path(getattr(module, "__file__", None) or ours) for module in modules}
     files = {path for path in files if not path.is_relative_to(ours)}
     try:

@@ -1,7 +1,7 @@
 import pytest
 
 from jepsen.adapter import Option, Unsuitable
-from jepsen.options import HIDDEN, configured, recorded
+from jepsen.plugins.options import HIDDEN, configured, recorded
 
 
 class Shop:

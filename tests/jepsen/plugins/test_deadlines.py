@@ -12,7 +12,7 @@ pytestmark = pytest.mark.guard
 IMPORTS = """
 import atexit, os, signal, threading, time
 from concurrent.futures import ThreadPoolExecutor
-from jepsen import deadlines
+from jepsen.plugins import deadlines
 deadlines.GRACE_S = 1
 pool = ThreadPoolExecutor()
 """

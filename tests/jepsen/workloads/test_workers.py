@@ -5,10 +5,10 @@ from typing import Any
 
 from jepsen.clients.client import AsyncClient, Failed
 from jepsen.histories.operation import OK, Op
-from jepsen.workers import RETRY_S, ClientWorker, RunContext
 from jepsen.workloads.admin import Admin
 from jepsen.workloads.lock import LockWorkload
 from jepsen.workloads.queue import KEYS, QueueWorkload
+from jepsen.workloads.workers import RETRY_S, ClientWorker, RunContext
 
 
 class Refusing:

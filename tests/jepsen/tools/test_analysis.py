@@ -2,10 +2,10 @@
 
 import pytest
 
-from jepsen.analysis import AnalysisOptions, check_model, judge
 from jepsen.histories.foreign import completed
 from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, RUN, Op
 from jepsen.reports.fault_windows import windows
+from jepsen.tools.analysis import AnalysisOptions, check_model, judge
 from tests.jepsen.checkers.histories import history
 
 WRITES = '0 ok txn [["write", "x", 1], ["write", "y", 1]]; 1 ok txn [["read", "y", %s]]'

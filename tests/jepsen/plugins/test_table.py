@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 
 from jepsen.clients.client import Unsuitable
-from jepsen.plugins import PluginTable
+from jepsen.plugins.table import PluginTable
 
 
 def test_everybody_has_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

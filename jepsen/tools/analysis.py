@@ -7,14 +7,14 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from jepsen import run_directories
 from jepsen.checkers import linearizability, models, sets
 from jepsen.checkers.foreign import knossos
 from jepsen.checkers.transactions.isolation import MODELS, STRICT
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.foreign import Completed
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
-from jepsen.plugins import PluginTable
+from jepsen.plugins.table import PluginTable
+from jepsen.reports import run_directories
 from jepsen.reports.report import report
 from jepsen.workloads import WORKLOADS, judging
 
