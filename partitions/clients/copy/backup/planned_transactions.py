@@ -13,7 +13,7 @@ from partitions.clients.copy.backup.holdings import Holding
 from partitions.clients.copy.backup.layout import BackupSegment, PartitionCut, RecoveryPoint
 from partitions.clients.copy.backup.packed import PackedList
 from partitions.clients.copy.backup.planned_points import TopicSource
-from partitions.clients.copy.backup.stored_parts import StoredParts
+from partitions.clients.copy.backup.stored_parts import TRANSACTION_MS, StoredParts
 from partitions.clients.copy.backup.whole_transactions import (
     Doubt,
     InDoubt,
@@ -303,7 +303,13 @@ class _Cut:
         if not self._is_point:
             # Equal offsets prove nothing if one may have committed after they were read.
             is_busy = upper.cut is not None and upper.cut.is_busy
-            return is_busy or bool(restored & others) or _offsets(lower, self._all) != offsets
+            if is_busy or restored & others or _offsets(lower, self._all) != offsets:
+                return True
+            # A producer's last transaction may have stayed open until the upper point was taken.
+            last_epochs = dict(sorted(restored | others))
+            is_far = upper.description.taken_ms - self._time_ms > TRANSACTION_MS
+            if upper.cut or is_far or restored.isdisjoint(last_epochs.items()):
+                return False
         if len(self._all) == 1 and not offsets:
             return False
         later = await backup.read(upper.index + 1) if upper.index + 1 < len(backup.keys) else None

@@ -52,9 +52,12 @@ class Teller:
         self.number += 1
         await self._write("debits")
 
-    async def finish(self):
+    async def prepare(self):
         await self._write("credits")
         await self.producer.commit_offsets(SimCommitter("g"), {("orders", 0): self.number})
+
+    async def finish(self):
+        await self.prepare()
         await self.producer.end(commits=True)
 
     async def transfer(self):
@@ -190,24 +193,45 @@ def test_without_numbers_only_a_cut_between_transactions_is_certain(monkeypatch)
     tell(story, settings=SETTINGS)
 
 
-def test_the_points_of_earlier_releases_are_in_doubt_only_near_transactions():
-    async def back_up(site):
-        writer = site.process().backup()
-        writer.target.cuts = None
-        time_ms = (await writer.cycle()).description.taken_ms
-        for key in site.keys("records"):
-            if key.endswith(".json.gz"):
-                del site.bucket.objects[key]
-        await site.sleep(SECOND_US)
-        return time_ms
+async def back_up_as_earlier_releases(site, process=None):
+    writer = (process or site.process()).backup()
+    writer.target.cuts = None
+    await writer.cycle()
+    for key in site.keys("records"):
+        if key.endswith(".json.gz"):
+            del site.bucket.objects[key]
+    await site.sleep(SECOND_US)
 
+
+def test_the_points_of_earlier_releases_are_in_doubt_only_near_transactions():
     async def story(site):
-        teller, times = await two_transfers(site, 2, back_up)
+        teller, times = await two_transfers(site, 2, back_up_as_earlier_releases)
         assert await teller.restored(times[0]) is Doubt.UNRECORDED
         assert teller.found == ([b"1"], [])
         assert await teller.restored() is Doubt.UNRECORDED
-        await back_up(site)
+        await back_up_as_earlier_releases(site)
         assert await teller.restored() == BOTH
+
+    tell(story, settings=SETTINGS)
+
+
+def test_a_time_is_in_doubt_if_an_earlier_release_may_have_read_the_offsets_too_soon():
+    async def story(site):
+        teller = await Teller(site, 2).start()
+        await back_up_as_earlier_releases(site)
+        await teller.begin()
+        await teller.prepare()
+        within = await teller.moment()
+
+        async def commit():
+            await teller.producer.end(commits=True)
+            await site.sleep(SECOND_US)
+
+        process = site.process()
+        process.before["LIST_OFFSETS"] = commit
+        await back_up_as_earlier_releases(site, process)
+        assert await teller.restored(within) is Doubt.UNRECORDED
+        assert teller.found == ([b"1"], [b"1"])
 
     tell(story, settings=SETTINGS)
 
