@@ -8,6 +8,9 @@ import pytest
 
 from cli.servers.console.views import lags
 from partitions.broker.ops import lag_watch
+from partitions.broker.ops.high_watermarks import HighWatermarks
+from partitions.broker.ops.lag_watch import LagWatch
+from partitions.broker.storage import record_times
 from partitions.clients.kafka import CoordinatorDestination, TopicPartition, offsets
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
@@ -19,6 +22,7 @@ from partitions.testing.object_store import Fate
 from tests.kits.broker.tiering import GONE, ON
 from tests.kits.cli.runner import send_commands_to
 from tests.kits.clients.copies import COMPACTED
+from tests.kits.mutants import caught
 from tests.kits.sim.scraping import scraped
 
 YEAR_MS = 365 * 86_400_000
@@ -322,3 +326,32 @@ def test_a_queue_has_an_age_and_no_warning_of_retention_that_spares_it(one):
     assert one.metrics("quorate_share_group_lag_age_seconds")["jobs"] == pytest.approx(150, abs=5)
     assert "jobs" in one.metrics("quorate_group_stalled_seconds")
     assert one.warnings() == []
+
+
+MUTANTS = {
+    "a backfill is as old as its timestamps": (
+        (record_times.age_ms, "return found if", "return now_ms - stored.timestamp_ms if"),
+        test_a_fresh_backfill_is_not_old,
+    ),
+    "a group that goes back keeps its age": (
+        (LagWatch.age_s, " or offset < position.question.offset", ""),
+        test_a_group_that_goes_back_never_looks_younger_than_it_is,
+    ),
+    "a marker that retention deletes is a loss": (
+        (LagWatch._judge, "(0 if is_waiting else 1)", "0"),
+        test_health_warns_before_and_after_retention_overtakes_a_group,
+    ),
+}
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(("mistake", "test"), MUTANTS.values(), ids=MUTANTS)
+def test_a_wrong_age_is_caught(one, mistake, test):
+    with caught(*mistake):
+        test(one)
+
+
+@pytest.mark.guard
+def test_a_lag_by_a_follower_is_caught(three):
+    with caught(HighWatermarks.of, " or (told is None and not replica.is_leader)", ""):
+        test_a_lag_is_unknown_to_a_coordinator_whose_replica_only_follows(three)
