@@ -19,7 +19,7 @@ GROUPS_PER_REQUEST: Final = 100
 
 async def recorded(client: Client, groups: Collection[str]) -> dict[str, dict[str, bytes]]:
     """Return the ids of the queues' topics, by group and topic name. A group is left out if nothing
-    is recorded for it, or if the user may not read its settings."""
+    is recorded for it, or if the user may describe neither it nor its settings."""
     found = {}
     try:
         for some in slices(sorted(groups), GROUPS_PER_REQUEST):

@@ -179,7 +179,11 @@ PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
         (Op.READ, Kind.TOPIC),
         (Op.ALTER_CONFIGS, Kind.TOPIC),
     ),
-    ApiKey.DESCRIBE_QUEUES: ((Op.DESCRIBE_CONFIGS, Kind.GROUP), (Op.DESCRIBE, Kind.TOPIC)),
+    ApiKey.DESCRIBE_QUEUES: (
+        (Op.DESCRIBE, Kind.GROUP),
+        (Op.DESCRIBE_CONFIGS, Kind.GROUP),
+        (Op.DESCRIBE, Kind.TOPIC),
+    ),
     ApiKey.DESCRIBE_RETENTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC), (Op.DESCRIBE, Kind.GROUP)),
     ApiKey.DESCRIBE_RECORD_AGES: ((Op.DESCRIBE, Kind.TOPIC),),
     ApiKey.DESCRIBE_COMMITTED_SEQUENCE: ((Op.WRITE, Kind.TOPIC),),

@@ -14,6 +14,9 @@ from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.wire import alter_queue, describe_queues
 
 GROUPS_MAX: Final = 100
+_SEEING: Final = (Operation.DESCRIBE, Operation.DESCRIBE_CONFIGS)
+"""Whoever may reset a group's offsets must learn that it is a queue, or would create a consumer
+group in its place."""
 
 
 def alter(
@@ -50,7 +53,7 @@ def describe(
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     image, is_allowed, queues = services.image(), services.access.is_allowed, []
     for group in dict.fromkeys(request.group_ids):
-        may_see = is_allowed(context, Operation.DESCRIBE_CONFIGS, group_resource(group))
+        may_see = any(is_allowed(context, each, group_resource(group)) for each in _SEEING)
         if not may_see or group not in image.queues:
             continue
         existing = [image.topics[each] for each in image.queues[group].ids if each in image.topics]

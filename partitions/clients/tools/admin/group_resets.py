@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, Sequence
 
 from metadata.input.text import hint
-from partitions.clients.kafka import Client, ClientError, TopicPartition, queues
+from partitions.clients.kafka import Client, ClientError, TopicPartition
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.descriptions import DescribedGroup, GroupProtocol
 from partitions.clients.kafka.groups.progress import positions_of_all
@@ -11,6 +11,7 @@ from partitions.clients.kafka.groups.resets import Goal, Move
 from partitions.clients.tools.admin.connecting import told
 from partitions.clients.tools.admin.error_codes import code_name, type_of
 from partitions.clients.tools.admin.group_rows import ResetRow
+from partitions.clients.tools.admin.queues.lookup import queues_among
 from partitions.clients.tools.admin.topic_partitions import (
     PartitionSelection,
     existing,
@@ -95,7 +96,7 @@ class _Resets:
             else:
                 self._groups[name] = group
         absent = [name for name, group in self._groups.items() if group is None]
-        self._new_queues = await queues.recorded(self._client, absent)
+        self._new_queues = await queues_among(self._client, absent)
         kinds = {name: self._kind(name) for name in self._groups}
         for name, known in (await positions_of_all(self._client, kinds)).items():
             if isinstance(known, ClientError):

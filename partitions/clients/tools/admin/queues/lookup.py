@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from metadata.cluster.acls import AclOperation
+from metadata.cluster.feature_levels import RECORDED_QUEUES
 from metadata.cluster.settings import ConfigSource
 from metadata.cluster.settings.delays import DELAY_PREFIX
 from metadata.input.partition_names import shortened
@@ -65,6 +66,17 @@ async def dead_letter_topics(client: Client, groups: Collection[str]) -> dict[st
             if DEAD_LETTER_SETTING in own and (topic := own[DEAD_LETTER_SETTING].value):
                 found[group] = topic
     return found
+
+
+async def queues_among(client: Client, groups: Collection[str]) -> set[str]:
+    """Return the groups that are those of queues, even if no worker has joined them. The user must
+    be allowed to describe `groups`."""
+    known = await levels(client) if groups else None
+    if known is None or known.present >= RECORDED_QUEUES:
+        return set(await queues.recorded(client, groups))
+    needed = AclOperation.DESCRIBE_CONFIGS
+    readable = [group for group in groups if await authorized.on_group(client, group, needed)]
+    return set(await dead_letter_topics(client, readable))
 
 
 async def _setting_sources(client: Client, group: str) -> set[int]:

@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from metadata.cluster.quorum import controller
+from partitions.broker.security import Operation
 from partitions.broker.security.authorizer import ResourceKind
 from partitions.clients.kafka import ClientError, configs, queues
 from partitions.protocol.errors import ErrorCode
@@ -61,6 +63,18 @@ def test_skipping_the_messages_of_a_queue_without_workers_keeps_later_ones(shop,
     shop.run(shop.client.network.sleep(2))
     assert json.loads(succeeds(shop, "group describe jobs -o json").out)[0]["type"] == "Share"
     assert succeeds(shop, "topic describe jobs").out.split()[-2:] == ["2-2", "queue"]
+
+
+@pytest.mark.parametrize("obstacle", ["hidden settings", "feature level 12"])
+def test_skipping_messages_creates_no_consumer_group(quorate, quiet, monkeypatch, obstacle):
+    if obstacle == "feature level 12":
+        monkeypatch.setattr(controller, "LEVEL_MAX", 12)
+    shop = Shop(quorate, monkeypatch)
+    succeeds(shop, "queue create jobs")
+    if obstacle == "hidden settings":
+        shop.deny(ResourceKind.GROUP, "jobs", Operation.DESCRIBE_CONFIGS)
+    succeeds(shop, SKIP)
+    assert json.loads(succeeds(shop, "group describe jobs -o json").out)[0]["type"] == "Share"
 
 
 def test_describe_and_health_name_the_queue_that_holds_a_topic(shop, monkeypatch):
