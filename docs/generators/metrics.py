@@ -23,7 +23,7 @@ connections.
 - `/readyz`: 200 when the broker is ready for clients, else 503 with the reasons; as JSON if the
   Accept header names `application/json`. A broker is ready if it is registered, not fenced and not
   draining, is connected to the controller, and has enough disk space and no offline or postponed
-  replicas. Two [reasons to drain](../operate/troubleshooting.md#a-broker-is-draining) do not count.
+  replicas. Two [reasons to drain](troubleshooting.md#a-broker-is-draining) do not count.
 - `/cluster`: the ids of the broker, its directory, its cluster and its controller, and the first
   voters, as JSON. [Containers](../operate/containers.md) with empty volumes read it.
 

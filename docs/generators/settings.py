@@ -35,7 +35,7 @@ without effect](#accepted-without-effect). Others would promise a protection tha
 implemented, and [only their defaults are accepted](#not-available).
 
 `quorate config lint FILE` checks a file without a broker. It warns of
-[likely mistakes](../operate/troubleshooting.md#warnings-about-the-settings), and of values that do
+[likely mistakes](troubleshooting.md#warnings-about-the-settings), and of values that do
 less here than in Kafka. Topics and dynamic settings can have such values from feature level 8 on.
 
 Names and defaults are Kafka's unless a note says otherwise. *Dynamic* settings can change while

@@ -175,7 +175,7 @@ def test_a_broker_that_has_met_others_may_have_outdated_settings(changes, remain
 
 def test_the_examples_of_the_manual_get_none():
     examples = []
-    for page in ("deploy", "operating", "security", "tls", "authentication"):
+    for page in ("deploy", "scaling", "security", "tls", "authentication", "../reference/proxies"):
         for block in blocks(GUIDES / f"{page}.md"):
             if block.text.startswith(("node.id =", "listeners =", "controller.quorum.")):
                 examples.append(flat(tomllib.loads(block.replaced(OWN_SECRET).text)))

@@ -21,7 +21,7 @@ from tests.kits.programs.containers import PACKAGING, PATIENCE_S
 
 pytestmark = pytest.mark.soak
 
-PAGE = PACKAGING.parent / "docs/operate/containers.md"
+PAGE = PACKAGING.parent / "docs/operate/kubernetes.md"
 SECRET = "a" * 40
 """As long as the one that the chart draws."""
 

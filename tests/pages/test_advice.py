@@ -21,7 +21,7 @@ def test_the_alerts_that_wake_somebody_are_the_critical_ones():
 
 @pytest.mark.parametrize(
     ("page", "first"),
-    [("operating", "broker decommission 4"), ("backup", "backup create ./backup --full")],
+    [("scaling", "broker decommission 4"), ("erase", "backup create ./backup --full")],
 )
 def test_a_recipe_stops_if_the_step_that_saves_the_data_fails(page, first):
     """A reader's shell, unlike that of the live tests, goes on after a command has failed."""

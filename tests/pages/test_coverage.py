@@ -43,7 +43,7 @@ def test_messages_to_look_for_are_those_of_the_code():
     code += "".join(
         f"duty {name}\n" for name in re.findall(r'(?:PeriodicTask|Sweep)\(\w+, "(.+?)"', code)
     )
-    text = (DOCS / "operate/troubleshooting.md").read_text(encoding="utf-8")
-    messages = re.findall(r"(?:^\| |(?:log has|logs|line)\s)`(\S+ [^`]+)`", text, re.MULTILINE)
+    text = (DOCS / "reference/troubleshooting.md").read_text(encoding="utf-8")
+    messages = re.findall(r"(?:^\| |(?:log has|logs|line)\s)`([^\s`]+ [^`]+)`", text, re.MULTILINE)
     assert len(messages) > 15
     assert [each for each in messages if each not in code] == []

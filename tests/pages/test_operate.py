@@ -47,12 +47,12 @@ def test_upgrade(site):
 
 
 def add_broker(site, first, source):
-    """As the page on operations describes it."""
+    """As the page on adding brokers describes it."""
     machine = site.machine(4)
     install(site, machine, source)
     settings = first.run("cat /etc/quorate/1.toml").partition("controller.quorum.voters")[0]
     own = numbered(Block(settings, "/etc/quorate/1.toml"), machine)
-    machine.save(own.file, own.text + block_of("operate/operating.md", "bootstrap.servers").text)
+    machine.save(own.file, own.text + block_of("operate/scaling.md", "bootstrap.servers").text)
     *_, formatting = numbered(block_of("operate/deploy.md", "storage format"), machine).commands()
     machine.run(f"{formatting.text}sudo systemctl start quorate@4")
 
@@ -62,14 +62,18 @@ def test_operations(site):
     source = checkout(site.directory / "checkout")
     desk, brokers = deploy(site, source)
     fill(desk)
+    follow(block_of("operate/settings.md", "config set"), desk)
     with reading("operate/operating.md", desk) as page:
+        for tested_below in ("systemctl stop", "systemctl start"):
+            page.take(tested_below)
+    with reading("operate/scaling.md", desk) as page:
         page.take("bootstrap.servers")
         add_broker(site, brokers[0], source)
         page.take("voters add $n")  # test_recipes.py begins with one broker
-        page.repeat("--leaders-only")
+        follow(block_of("operate/zones.md", "broker list"), desk)
+        with reading("operate/balancing.md", desk) as balancing:
+            balancing.repeat("--leaders-only")
         assert "removed: yes" in page.follow("broker decommission")
-        for tested_below in ("restart_with", "meta serve", "systemctl stop", "systemctl start"):
-            page.take(tested_below)
     check_records(desk)
     desk.run("quorate cluster status")
 
@@ -104,7 +108,7 @@ def test_restore_from_volume_snapshots(site):
         machine.run(f"systemctl stop quorate@{machine.number}")
     for machine in brokers:
         machine.run("mv /var/lib/quorate /var/lib/lost; mv /var/lib/snapshot /var/lib/quorate")
-        follow(numbered(block_of("operate/recovery.md", "--restored-as"), machine), machine)
+        follow(numbered(block_of("operate/snapshots.md", "--restored-as"), machine), machine)
     for starting in [each.start(f"systemctl start quorate@{each.number}") for each in brokers[:2]]:
         assert starting.wait() == 0, starting.output
     desk.run("quorate topic create new -r 2 && echo news | quorate produce new")
@@ -130,7 +134,7 @@ def test_certificates_and_quotas(site):
     tls = "-X security.protocol=SSL -X ssl.ca.location=ca.pem"
     desk.run(f"until quorate cluster status {tls}; do sleep 1; done")
     desk.run("export QUORATE_BOOTSTRAP=broker1.example:9092")
-    follow(block_of("operate/acls.md", "quota set"), desk)
+    follow(block_of("operate/quotas.md", "quota set"), desk)
 
 
 def test_tiered_storage(site):
@@ -138,6 +142,7 @@ def test_tiered_storage(site):
         page.start("quorate dev --tiered")
         page.machine.run("until quorate cluster status; do sleep 0.2; done")
         page.repeat("topic describe")
+    follow(block_of("operate/tiered-recovery.md", "topic restore"), page.machine)
 
 
 def test_a_new_secret_and_new_addresses(site):
@@ -145,7 +150,7 @@ def test_a_new_secret_and_new_addresses(site):
     desk.run("quorate topic create orders --partitions 6")
     numbers = "n=0; until [ -e enough ]; do n=$((n + 1)); echo $n; sleep 0.05; done; echo $n > sent"
     writing = desk.start(f"({numbers}) | quorate produce orders")
-    follow(block_of("operate/operating.md", "restart_with").replaced(OWN_SECRET), desk)
+    follow(block_of("operate/secrets.md", "restart_with").replaced(OWN_SECRET), desk)
     desk.run("touch enough")
     assert writing.wait() == 0, writing.output
     (secret,) = {each.run(f"grep secret /etc/quorate/{each.number}.toml") for each in brokers}
@@ -165,7 +170,7 @@ def test_a_new_secret_and_new_addresses(site):
 
 def test_a_new_secret_of_a_store(site):
     desk, members = site.machine(DESK), [site.machine(number) for number in (1, 2, 3)]
-    block = block_of("operate/operating.md", "meta serve")
+    block = block_of("operate/secrets.md", "meta serve")
 
     def start(machine, secret, alternate):
         values = {
@@ -192,16 +197,16 @@ def test_a_new_secret_of_a_store(site):
 
 @pytest.mark.guard
 def test_backup_drill(site):
-    with reading("operate/backup.md", site.machine(DESK)) as page:
-        page.take("s3://backups/prod --follow")
+    with reading("operate/restore-drill.md", site.machine(DESK)) as page:
         (lost,) = page.start("quorate dev --registry --store")
         page.follow("backup list")
         lost.interrupt()
         page.start("quorate dev --store --registry")
-        page.take("backup prune")
-        for text in ("ann:NULL", "orders-2", "topic delete", "--keep 1"):
-            page.take(text)  # test_recipes.py erases a customer
         before = page.machine.run("cat before")
+    restore = block_of("operate/restore.md", "backup restore").text
+    assert restore in block_of("operate/restore-drill.md", "diff before after").text
+    pruning = block_of("operate/backup.md", "backup prune")
+    follow(pruning.replaced({"s3://backups/prod": "./backup"}), page.machine)
     for text in ('"value": "refunded"', '"n": 100', '"offset": 60', "alice", "compact"):
         assert text in before
     assert '"value": "refused"' not in before

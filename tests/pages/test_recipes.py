@@ -3,7 +3,6 @@
 import json
 import re
 from base64 import b64encode
-from itertools import dropwhile
 
 import pytest
 
@@ -26,12 +25,12 @@ def test_growing_from_one_broker_to_three(site):
     settings = deployed.text.partition("auto.replica")[0]
     voters = f'controller.quorum.voters = ["1@broker1.example:9192:{1:032x}"]'
     broker = start(first, settings + voters)
-    joining = block_of("operate/operating.md", "bootstrap.servers").text
+    joining = block_of("operate/scaling.md", "bootstrap.servers").text
     for machine in others:
         start(machine, numbered(Block(settings, ""), machine).text + joining)
     first.run("export QUORATE_BOOTSTRAP=broker2.example:9092")
     assert "__consumer_offsets" in first.run("quorate cluster health || true")
-    assert "warning" not in follow(block_of("operate/operating.md", "voters add $n"), first)
+    assert "warning" not in follow(block_of("operate/scaling.md", "voters add $n"), first)
     broker.interrupt()
     assert "7\n8\n9\n" in first.run("quorate consume orders --group billing --count 3")
     first.run("quorate topic create later")
@@ -86,8 +85,7 @@ def test_erasing_a_customer(site):
         until grep -rq 'Elm Street' objects; do sleep 0.5; done
         grep -rq 'Elm Street' backup
     """)
-    page = blocks(DOCS / "operate/backup.md")
-    for block in dropwhile(lambda each: "ann:NULL" not in each.text, page):
+    for block in blocks(DOCS / "operate/erase.md"):
         follow(block, machine)
     (point,) = json.loads(machine.run("quorate backup list ./backup -o json"))
     assert point["users"]
@@ -160,6 +158,6 @@ def test_finding_who_deleted_a_topic(site):
     """)
     broker.interrupt()
     machine.save("quorate-1.log", broker.output)
-    (line,) = follow(block_of("operate/acls.md", "DELETE_TOPICS"), machine).splitlines()
+    (line,) = follow(block_of("operate/audit.md", "DELETE_TOPICS"), machine).splitlines()
     assert "peer=127.0.0.1:" in line
     assert broker.output.count("api=DELETE_TOPICS") == 1

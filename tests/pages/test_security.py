@@ -133,6 +133,9 @@ def test_client_certificates_and_the_ports_of_the_store(machine):
     assert machine.type(f"quorate topic list --timeout 2 {tls}").wait() != 0
     own = "-X ssl.certificate.location=client.pem -X ssl.key.location=client.key"
     is_known_as(machine, broker, "alice", f"{tls} {own}")
+    follow(block_of("operate/temporary-access.md", "openssl req"), machine)
+    brief = own.replace("client.", "auditor.")
+    is_known_as(machine, broker, "auditor", f"{tls} {brief}")
     follow(block_of(TLS, "etcdctl"), machine)
     curl = "curl -sf --noproxy '*' --cacert ca.pem https://broker1.example:9644/livez"
     assert machine.type(curl).wait() != 0

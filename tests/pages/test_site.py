@@ -66,7 +66,7 @@ def test_the_search_leads_from_a_readers_words_to_the_section(built, tmp_path):
     with chromium(tmp_path) as browser:
         for question, place in {
             "Kafka Connect Flink zzyzx": "connecting.html#client-libraries",
-            "GDPR": "backup.html#erase",
+            "GDPR": "operate/erase.html",
             "My broker won't start": "troubleshooting.html#a-broker-does-not-start",
             "How to backup and restore etcd": "embed/recovery.html#backups",
             "How do I clear a Kafka topic?": "topics.html#purge",

@@ -1,4 +1,4 @@
-# docs/operate/containers.md describes bootstrapping, scaling, upgrades and lost volumes.
+# docs/operate/kubernetes.md describes bootstrapping, scaling, upgrades and lost volumes.
 
 image:
   # Build packaging/Containerfile, and push it to a registry of yours. Both are required.

@@ -17,6 +17,7 @@ from raftlog.metrics.metric import MetricKind
 from tests.kits.pages.links import anchors
 from tests.releases import ROOT
 
+SYMPTOMS = ROOT / "docs/reference/troubleshooting.md"
 ALERTS = [alert for group in alerts.GROUPS.values() for alert in group]
 OF_TARGETS = {"job", "instance", "broker"}
 """Prometheus adds the first two, and the supervisor of workers the third."""
@@ -65,14 +66,14 @@ def test_the_check_finds_wrong_names() -> None:
 def test_alerts_name_what_exists_and_link_to_a_section() -> None:
     for alert in ALERTS:
         assert unknown(alert.query, re.findall(r"\$labels\.(\w+)", alert.summary)) == [], alert
-        assert alert.section in anchors(ROOT / alerts.RUNBOOK), alert
+        assert alert.section in anchors(ROOT / alerts.RUNBOOK) & anchors(SYMPTOMS), alert
     assert len({alert.name for alert in ALERTS}) == len(ALERTS)
 
 
 def test_every_outage_has_a_critical_alert_and_every_cause_a_row_in_the_manual() -> None:
     critical = " ".join(alert.query for alert in ALERTS if alert.severity == alerts.CRITICAL)
     assert [cause for cause in OUTAGES if cause.value not in critical] == []
-    page = (ROOT / alerts.RUNBOOK).read_text()
+    page = SYMPTOMS.read_text()
     assert [cause for cause in HealthCause if cause.value not in page] == []
 
 

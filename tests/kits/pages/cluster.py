@@ -55,6 +55,4 @@ def deploy(site: Site, source: Path) -> tuple[Machine, list[Machine]]:
         for starting in page.start("systemctl enable", brokers):
             assert starting.wait() == 0, starting.output
         page.repeat("cluster status")
-        for proxy in ("OUTSIDE:PLAINTEXT", "mode tcp", "table ip", "OUTSIDE:SSL", "ssl_preread"):
-            page.take(proxy)
     return desk, brokers

@@ -144,7 +144,7 @@ def test_a_packed_list_is_like_a_list():
 
 
 def test_metrics_are_those_of_the_manual():
-    page = Path(__file__).parents[4] / "docs/operate/backup.md"
+    page = Path(__file__).parents[4] / "docs/reference/backups.md"
     assert markdown(metrics.SECTION) in page.read_text(encoding="utf-8")
     progress = CopyProgress(0, current_ms=1000, left={("t", 0): 2, ("t", 1): 3})
     lines = metrics.exposition(progress, 3500).decode().splitlines()
