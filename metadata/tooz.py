@@ -10,10 +10,13 @@ The URL lists members of a running store; one is enough. It takes these options:
 - `ca_cert`, `cert_cert` and `cert_key` are files for TLS, as in tooz's driver for etcd.
 - `user` and `password` are for a store with authentication.
 
-No heartbeat is needed, because the connection keeps its leases alive. Shared locks are not
-supported. Neither is `get_member_info`, because the store has no timestamps.
+No heartbeat is needed, because the connection keeps its leases alive. After an outage that has
+outlasted them, a coordinator joins its groups again. A lost lock stays lost.
+
+Shared locks are not supported. Neither is `get_member_info`, because the store has no timestamps.
 """
 
+import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -33,6 +36,9 @@ from metadata.store.state.rows import VERSION
 from metadata.store.tls import Tls
 from metadata.store.values import delete, get, put, version
 from raftlog.errors import Misconfigured
+from raftlog.logs import get_logger
+
+log = get_logger()
 
 GROUPS: Final = "tooz/groups/"
 """Below this prefix, each tooz group has a key GROUP/, and each of its members a key GROUP/MEMBER
@@ -40,6 +46,8 @@ with that member's capabilities."""
 LEADERS: Final = "tooz/leaders/"
 LOCKS: Final = "tooz/locks/"
 TIMEOUT_S: Final = 10
+REJOIN_S: Final = 0.5
+"""How often a coordinator checks whether its memberships have ended with their lease."""
 
 
 @contextmanager
@@ -172,6 +180,12 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         self._worker: ThreadPoolExecutor
         """Runs operations in order in the background, so that calls return at once."""
         self._membership: Block[Any]
+        self._groups: dict[bytes, bytes] = {}
+        """The groups that the program has joined and not left, with its encoded capabilities."""
+        self._lapsed: set[bytes] = set()
+        """The groups that have to be joined again, because the lease was lost."""
+        self._stopping: threading.Event
+        self._rejoiner: threading.Thread
         self._leads: dict[bytes, Block[Any]] = {}
 
     def _start(self) -> None:
@@ -189,12 +203,17 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
                 self._store.close()
                 raise
         self._worker = ThreadPoolExecutor(1, "tooz")
+        self._groups, self._lapsed, self._stopping = {}, set(), threading.Event()
+        self._rejoiner = threading.Thread(target=self._stay_in_groups, name="tooz", daemon=True)
+        self._rejoiner.start()
 
     def _stop(self) -> None:
+        self._stopping.set()
         for block in (*self._leads.values(), self._membership):
             block.leave()
         self._leads.clear()
         self._store.close()
+        self._rejoiner.join()  # Its calls have ended with the store.
         self._worker.shutdown()
 
     def _later[T](self, work: Callable[[], T]) -> CoordinatorResult[T]:
@@ -249,11 +268,12 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         member = group + _quoted(self._member_id)
 
         def join() -> None:
-            joined = put(member, utils.dumps(capabilities), self._lease())
+            encoded = utils.dumps(capabilities)
+            joined = put(member, encoded, self._lease())
             possible = [version(group) != 0, version(member) == 0]
             done = self._store.txn(possible, [joined], [get(group)])
             if done.succeeded:
-                self._joined_groups.add(group_id)
+                self._note_joined(group_id, encoded)
             elif done.results[0]:
                 raise coordination.MemberAlreadyExist(group_id, self._member_id)
             else:
@@ -265,15 +285,58 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         """Return the lease of this coordinator's group memberships, and replace it if it was lost.
         The memberships expire with the lease if the store is unreachable."""
         if not self._membership.held.is_held:
+            self._lapsed.update(self._groups)
             self._membership.leave()
             self._membership = Block(self._store.lease(self._membership_ttl))
         return int(self._membership.held)
+
+    def _note_joined(self, group_id: bytes, capabilities: bytes) -> None:
+        self._groups[group_id] = capabilities
+        self._lapsed.discard(group_id)
+        self._joined_groups.add(group_id)
+
+    def _forget_group(self, group_id: bytes) -> None:
+        self._groups.pop(group_id, None)
+        self._lapsed.discard(group_id)
+
+    def _stay_in_groups(self) -> None:
+        while not self._stopping.wait(REJOIN_S):
+            if self._lapsed or (self._groups and not self._membership.held.is_held):
+                try:
+                    self._store.get(GROUPS)  # Wait out an outage here, not in the worker's queue.
+                    self._worker.submit(self._rejoin).result()
+                except Closed, RuntimeError:  # The coordinator or the program has ended.
+                    return
+                except StoreError as error:
+                    log.debug("a coordinator cannot join its groups again yet", reason=str(error))
+
+    def _rejoin(self) -> None:
+        """Join the lapsed groups again. Wait while a key has this member's name: it may belong to
+        the old lease, which is being revoked, or to a process that has taken this one's place."""
+        lease = self._lease()
+        for group_id in [*self._lapsed]:
+            group = _group(group_id)
+            member, capabilities = group + _quoted(self._member_id), self._groups[group_id]
+            if (found := self._store.get(member)) is not None:
+                if found.lease == lease:  # The answer to an earlier attempt was lost.
+                    self._note_joined(group_id, capabilities)
+                continue
+            possible = [version(group) != 0, version(member) == 0]
+            done = self._store.txn(possible, [put(member, capabilities, lease)], [get(group)])
+            if done.succeeded:
+                self._note_joined(group_id, capabilities)
+            elif not done.results[0]:
+                log.warning("a group was deleted while its member was away", group=group_id)
+                self._forget_group(group_id)
 
     def leave_group(self, group_id: bytes) -> CoordinatorResult[None]:
         """Leave a group. The result raises MemberNotJoined if this coordinator is not in it."""
 
         def leave() -> None:
-            if not self._store.delete(_group(group_id) + _quoted(self._member_id)):
+            is_lost = group_id in self._groups and not self._membership.held.is_held
+            has_lapsed = is_lost or group_id in self._lapsed
+            self._forget_group(group_id)
+            if not (self._store.delete(_group(group_id) + _quoted(self._member_id)) or has_lapsed):
                 raise MemberNotJoined(group_id, self._member_id)
             self._joined_groups.discard(group_id)
 
@@ -322,8 +385,14 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         member = _group(group_id) + _quoted(self._member_id)
 
         def update() -> None:
-            joined = put(member, utils.dumps(capabilities), self._lease())
-            if not self._store.txn([version(member) != 0], [joined]).succeeded:
+            self._rejoin()
+            encoded = utils.dumps(capabilities)
+            joined = put(member, encoded, self._lease())
+            if self._store.txn([version(member) != 0], [joined]).succeeded:
+                self._note_joined(group_id, encoded)
+            elif group_id in self._lapsed:
+                self._groups[group_id] = encoded
+            else:
                 raise MemberNotJoined(group_id, self._member_id)
 
         return self._later(update)

@@ -14,6 +14,7 @@ from tooz import coordination
 
 import metadata.blocking
 from raftlog import free_ports
+from tests.kits.live.waiting import wait_for
 
 SUITE = ("tooz.tests.test_coordination", "tooz.tests.test_partitioner")
 TIMEOUT_S = 300
@@ -71,3 +72,25 @@ def test_a_block_whose_lock_was_lost_raises(tmp_path: Path) -> None:
             lock.break_()
         with lock:
             assert lock.release()
+
+
+def test_a_member_whose_lease_was_lost_joins_its_groups_again(tmp_path: Path) -> None:
+    address = f"127.0.0.1:{free_ports.pick(1)[0]}"
+    with metadata.blocking.open(tmp_path, address) as store, ExitStack() as stack:
+        url = f"quorate://{address}?membership_timeout=4&lock_timeout=60"
+        coordinator = coordination.get_coordinator(url, b"me")
+        coordinator.start()
+        stack.callback(coordinator.stop)
+        for group in (b"kept", b"left"):
+            coordinator.join_group_create(group, {"weight": 1})
+        coordinator.update_capabilities(b"kept", {"weight": 2}).get()
+        coordinator.leave_group(b"left").get()
+        lock = coordinator.get_lock(b"job")
+        assert lock.acquire()
+
+        for lease in store.leases():
+            store.revoke(lease.id)
+        wait_for(lambda: coordinator.get_members(b"kept").get(), TIMEOUT_S, "the member")
+        assert coordinator.get_member_capabilities(b"kept", b"me").get() == {"weight": 2}
+        assert not coordinator.get_members(b"left").get()
+        assert not lock.is_still_owner()
