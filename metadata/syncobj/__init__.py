@@ -10,6 +10,7 @@ durable on a majority before it returns, and applied exactly once. Nothing is pi
 - `host` sends the calls to the Raft log, and `objects` applies them on every member.
 - `values` defines the supported types of arguments and state, and `states` takes snapshots.
 - `initial_values` keeps the values to which the log's first call was applied.
+- `lock_manager` and `set_order` serve the types of `batteries`.
 - `loops` runs the member's event loop in a thread of its own, or in the program's.
 - `migration` imports the state of a program that ran on PySyncObj, through a `state_file`.
 """

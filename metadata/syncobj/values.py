@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final
 
 import cbor2
+from crc32c import crc32c
 
 from raftlog.cbor_encoding import ENCODERS
 from raftlog.untrusted_cbor import CborScan, InvalidCbor, decode_stored
@@ -38,7 +39,8 @@ _CONTAINERS: Final = frozenset([list, dict, tuple, set, frozenset, deque])
 SUPPORTED: Final = (
     "None, bool, int, float, str, bytes, and list, dict, tuple, set, frozenset and deque of these"
 )
-_SORTABLE: Final = ({int}, {str}, {bytes})
+SORTABLE: Final = ({int}, {str}, {bytes})
+"""A set with just one of these types is sorted by value, and any other by encoding."""
 
 
 def encode(value: object) -> bytes:
@@ -48,6 +50,20 @@ def encode(value: object) -> bytes:
         return cbor2.dumps(value, encoders=_ENCODERS)
     except UnicodeEncodeError:
         return cbor2.dumps(value, encoders={**_ENCODERS, str: _encode_text})
+
+
+def checksum(value: object) -> int:
+    """Return a checksum of a value, in which the order of a dict's keys does not count."""
+    return crc32c(encode(_with_sorted_keys(value)))
+
+
+def _with_sorted_keys(value: Any) -> Any:
+    kind = type(value)
+    if kind is dict:
+        return {key: _with_sorted_keys(value[key]) for key in in_order(value)}
+    if kind is deque:
+        return deque(map(_with_sorted_keys, value), value.maxlen)
+    return kind(map(_with_sorted_keys, value)) if kind in (list, tuple) else value
 
 
 def decode(data: bytes) -> Any:
@@ -92,7 +108,7 @@ def _check_all(values: Collection[object], depth: int) -> None:
 def in_order(values: Iterable[Any]) -> list[Any]:
     """Sort a set's values alike on every member; a set's own order depends on the process."""
     values = list(values)
-    return sorted(values) if set(map(type, values)) in _SORTABLE else sorted(values, key=encode)
+    return sorted(values) if set(map(type, values)) in SORTABLE else sorted(values, key=encode)
 
 
 _Encoder = Callable[[Any, Any], None]

@@ -1,11 +1,15 @@
 """PySyncObj's data types do what they say, and are what they were after a restart."""
 
+import threading
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from random import Random
+from types import SimpleNamespace
 from typing import Any, NamedTuple
 
 import pytest
 
-from metadata.syncobj import FAIL_REASON, SyncObjException
+from metadata.syncobj import FAIL_REASON, SyncObjException, values
 from metadata.syncobj.batteries import (
     ReplCounter,
     ReplDict,
@@ -15,7 +19,11 @@ from metadata.syncobj.batteries import (
     ReplQueue,
     ReplSet,
 )
-from tests.metadata.syncobj.conftest import Answers, Nothing, Start, take_snapshot
+from metadata.syncobj.host import SyncObjHost
+from metadata.syncobj.objects import INITIAL_VALUE_DIFFERS
+from metadata.syncobj.values import in_order
+from tests.kits.live.waiting import wait_for
+from tests.metadata.syncobj.conftest import PATIENCE_S, Answers, Nothing, Start, take_snapshot
 from tests.metadata.syncobj.values import types
 
 Step = tuple[Any, ...]
@@ -148,6 +156,127 @@ def test_locks(lock_of: Callable[[str], ReplLockManager]) -> None:
     answers = Answers()
     lock_of("second").tryAcquire("lock", callback=answers)
     assert answers.next() == (True, FAIL_REASON.SUCCESS)
+
+
+def test_locks_are_renewed_by_the_time_after_which_they_expire(start: Start, logged: Any) -> None:
+    for seconds in (1, 3600):
+        locks = ReplLockManager(seconds, selfID="me")
+        program = start(locks)
+        try:
+            before = program.raftLastApplied
+            wait_for(lambda: program.raftLastApplied > before + 1, PATIENCE_S, "two renewals")  # noqa: B023
+        finally:
+            locks.destroy()
+    assert logged(INITIAL_VALUE_DIFFERS)
+
+
+@pytest.fixture
+def stalling(start: Start) -> Iterator[tuple[ReplLockManager, Any]]:
+    """A lock manager, and a context manager in which sent calls are not applied yet."""
+    locks, nothing, goes_on = ReplLockManager(3600, selfID="me"), Nothing(), threading.Event()
+    program = start(locks, nothing)
+    nothing.happens(sync=True)
+
+    @contextmanager
+    def stalled() -> Iterator[None]:
+        has_stopped = threading.Event()
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(SyncObjHost, "give_up", lambda host, asked: None)
+            program._SyncObj__host.soon(lambda: has_stopped.set() or goes_on.wait(PATIENCE_S))
+            assert has_stopped.wait(PATIENCE_S)
+            try:
+                yield
+            finally:
+                goes_on.set()
+            nothing.happens(sync=True, timeout=PATIENCE_S)
+
+    yield locks, stalled
+    locks.destroy()
+
+
+def holders(locks: ReplLockManager) -> list[str]:
+    return [*locks._consumer()._ReplLockManagerImpl__locks]
+
+
+def time_out(locks: ReplLockManager, name: str) -> None:
+    with pytest.raises(SyncObjException, match="Timeout"):
+        locks.tryAcquire(name, sync=True, timeout=0)
+
+
+def test_an_attempt_that_has_timed_out_holds_nothing(stalling: Any) -> None:
+    locks, stalled = stalling
+    for name in ("held before", "released before"):
+        assert locks.tryAcquire(name, sync=True)
+    with stalled():
+        locks.release("released before")
+        locks.tryAcquire("asked for twice", callback=(answers := Answers()))
+        for name in ("new", "new", "held before", "released before", "asked for twice"):
+            time_out(locks, name)
+    assert answers.next() == (True, FAIL_REASON.SUCCESS)
+    kept = ["held before", "asked for twice"]
+    wait_for(lambda: holders(locks) == kept, PATIENCE_S, "the releases")
+    assert all(map(locks.isAcquired, kept))
+    wait_for(lambda: not locks._ReplLockManager__claims, PATIENCE_S, "the end of the claims")
+
+
+def test_the_release_of_such_an_attempt_is_repeated(stalling: Any) -> None:
+    locks, stalled = stalling
+    with stalled(), pytest.MonkeyPatch.context() as patch:
+        queue = SyncObjHost._queue
+        patch.setattr(
+            SyncObjHost,
+            "_queue",
+            lambda host, call: "release" not in call.method and queue(host, call),
+        )
+        time_out(locks, "lock")
+    wait_for(lambda: not holders(locks), PATIENCE_S, "the release")
+
+
+ELEMENTS = [
+    [*range(-20, 300, 7)],
+    [f"job-{'é' * (number % 3)}{number}" for number in range(40)],
+    [0, 1, True, False, 1.0, 2.5, -3, 2**70, None, "a", "bb", b"a", (1,), (True,), frozenset([1])],
+]
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_pop_takes_the_element_that_sorting_finds(seed: int) -> None:
+    """Logs of earlier releases are applied again, so the choice must not change."""
+    random, jobs, model = Random(seed), ReplSet(), set[Any]()
+    jobs._syncObj = SimpleNamespace(_is_applying=True)
+    for step in range(3000):
+        usual = ELEMENTS[(seed + step // 1000) % 3]
+        some = random.choices(usual if random.random() < 0.97 else random.choice(ELEMENTS), k=4)
+        name, arguments = random.choices(
+            [
+                ("pop", []),
+                ("add", some[:1]),
+                ("discard", some[:1]),
+                ("update", [some]),
+                ("clear", []),
+            ],
+            [30, 30, 20, 10, 0.2],
+        )[0]
+        if random.random() < 0.01:  # as a replicated method of a subclass may
+            for data in (jobs.rawData(), model):
+                data.symmetric_difference_update(some[:2])
+        if name != "pop":
+            getattr(jobs, name)(*arguments, _doApply=True)
+            getattr(model, name)(*arguments)
+        elif model:
+            model.remove(first := in_order(model)[0])
+            assert types(jobs.pop(_doApply=True)) == types(first)
+
+
+def test_pop_does_not_look_at_the_whole_set_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    jobs, encoded = ReplSet(), list[Any]()
+    jobs.update([(number,) for number in range(1000)], _doApply=True)
+    jobs.pop(_doApply=True)
+    monkeypatch.setattr(values, "encode", lambda value: encoded.append(value) or b"")
+    for number in range(10):
+        jobs.add((-1 - number,), _doApply=True)
+        jobs.pop(_doApply=True)
+    assert len(encoded) == 10
 
 
 def test_an_object_belongs_to_one_program(start: Start) -> None:
