@@ -26,8 +26,9 @@ from typing import Any, Final, NamedTuple
 from metadata.store.errors import MemberLost, NotAMember, StoreError
 from metadata.store.operations import ADDRESS_CHARACTERS_MAX
 from metadata.store.state.members import ListedMember
-from raftlog.cbor_schema import Id, Int, Items, Struct, Tagged, Text
+from raftlog.cbor_schema import Id, Int, Items, Map, Struct, Tagged, Text
 from raftlog.disk.properties import DIRECTORY_ID_BYTES
+from raftlog.errors import Misconfigured
 
 INTRODUCE: Final = "introduce"
 """A new member introduces itself with this RPC. The argument is a `New`, and the answer an
@@ -35,6 +36,21 @@ INTRODUCE: Final = "introduce"
 IS_NEEDED: Final = "is_needed"
 """The RPC with which a member, identified by its directory id, asks another whether it has been
 removed from the store."""
+COMPARE_INITIAL: Final = "compare_initial"
+"""The RPC with which new members that have replicated objects exchange INITIAL_CHECKSUMS. Releases
+before 0.14.0 answer that they do not know it."""
+INITIAL_CHECKSUMS: Final = Map(Int(0))
+
+
+class InitialValuesDiffer(Misconfigured):
+    """The members of a new store would begin with different states of their replicated objects."""
+
+
+def differing(own: Mapping[str, int], theirs: Mapping[str, int]) -> list[str]:
+    """Return the names for which two members have different checksums."""
+    return sorted(
+        [name for name, checksum in theirs.items() if own.get(name, checksum) != checksum]
+    )
 
 
 class New(NamedTuple):

@@ -9,12 +9,14 @@ import threading
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, NamedTuple
 
 import trio
 from pysyncobj.config import FAIL_REASON, SyncObjConf
 
+from metadata.store.bootstrap import InitialValuesDiffer, differing
 from metadata.store.errors import Closed, MemberLost, NotAMember, Refused, StoreError, TooLarge
 from metadata.store.host.bootstrap import PAUSE_MAX_S, REMINDER_S
 from metadata.store.host.green_threads import refuse_green_threads
@@ -26,6 +28,7 @@ from metadata.store.values import MemberStatus
 from metadata.syncobj.initial_values import recorded_in
 from metadata.syncobj.loops import Loop, ThreadLoop, TickedLoop
 from metadata.syncobj.objects import (
+    CHECKSUMS,
     COMPARE,
     ObjectTable,
     Raised,
@@ -60,6 +63,11 @@ LOST: Final = (
     "the cluster knows {} with another directory, which was lost or is not the one given here. If "
     "it is lost for good: call `removeNodeFromCluster` and then `addNodeToCluster` on another "
     "node, which needs `dynamicMembershipChange=True`, and start this one again"
+)
+DIFFERENT: Final = (
+    "{}, so this new cluster does not start. Attributes that are set after super().__init__() are "
+    "replicated: give them the same value on all members. Set an attribute before that call if "
+    "each member needs its own"
 )
 DROPPED: Final = "calls are dropped, because this SyncObj has ended"
 MembershipChange = Callable[[LocalStore], Awaitable[None]]
@@ -153,6 +161,9 @@ class _InProgram:
         self._objects = objects
         self._loop = loop
 
+    def initial_checksums(self) -> dict[str, int]:
+        return self._objects.checksums
+
     def call(self, calls: Sequence[Sequence[Any]]) -> bytes:
         return self._loop.in_program(partial(self._objects.call, calls))
 
@@ -202,6 +213,8 @@ class SyncObjHost:
         self._dropped = 0
         """How many calls were dropped since the member has ended."""
         self._quiet_until_s = 0.0
+        self._answered_differences: set[str] = set()
+        """The attributes for whose sake this member has announced its initial values again."""
         self._scheduled = False
         self._initial_values = objects.calls_to_record_initial_values()
         """These go ahead of the program's calls, one in each write, and not through their queue."""
@@ -332,6 +345,8 @@ class SyncObjHost:
                 await trio.sleep(PAUSE_MAX_S)
             except MemberLost:
                 raise MemberLost(LOST.format(location.address)) from None
+            except InitialValuesDiffer as error:
+                raise Misconfigured(DIFFERENT.format(error)) from None
             except (Misconfigured, OSError) as error:
                 attempt += 1
                 if self.store is not None or attempt == conf.maxBindRetries:
@@ -396,6 +411,8 @@ class SyncObjHost:
         self._caught_up.set()
         self._changes_due.set()
         self._tell_program(self._announce_ready)
+        if len(self.members()) > 1:
+            self._announce_initial_values()
         if self.objects.not_in_log and self.store is not None:
             self.store.nursery.start_soon(_replace_log_by_snapshot, self.store.member.replica)
 
@@ -497,6 +514,25 @@ class SyncObjHost:
         log, so that the followers can detect that their state has diverged. `applied` is the number
         of calls after which the checksums were taken. Any thread may call this."""
         self.soon(partial(self._compare, applied, digests))
+
+    def compare_initial_values(self, checksums: dict[str, int]) -> None:
+        """Warn of the attributes that a member has just started with other values. A snapshot
+        replaces them, and does not show whether a method has changed them.
+
+        This member then announces its own, so that the other one warns too.
+        """
+        found = {*differing(self.objects.checksums, checksums)} - self._answered_differences
+        if found and self._has_caught_up:  # Before that, it may be of an earlier release.
+            self._answered_differences |= found
+            self.objects.warn_of_differences(checksums)
+            self.soon(self._announce_initial_values)
+
+    def _announce_initial_values(self) -> None:
+        if self.objects.checksums and self.store is not None and self.failure is None:
+            arguments = encode_arguments((-1, {}), {CHECKSUMS: self.objects.checksums})
+            with suppress(Refused):  # The store is full, or there are too many attributes.
+                call = CallObjects([(COMPARE, arguments)])
+                self.store.member.write(call, lambda value, error: None)
 
     def _compare(self, applied: int, digests: dict[str, int]) -> None:
         if self.store is not None and self.failure is None:

@@ -17,6 +17,7 @@ from typing import Any, Final, Protocol
 from crc32c import crc32c
 from pysyncobj.syncobj import SyncObjException
 
+from metadata.store.bootstrap import INITIAL_CHECKSUMS, differing
 from metadata.store.errors import InvalidRequest
 from metadata.store.operations import REQUEST_BYTES_MAX
 from metadata.syncobj import initial_values, state_file, states, values
@@ -51,6 +52,14 @@ do so once per `size / BYTES_A_CALL` method calls, which bounds the average cost
 INITIAL: Final = "initial"
 """A call of COMPARE with this named argument has a part of the initial values. Releases before
 0.13.0 ignore such a call."""
+CHECKSUMS: Final = "checksums"
+"""A call of COMPARE with this named argument has the checksums of what a member's constructors
+have set. It changes no state, and releases before 0.14.0 ignore it."""
+INITIAL_VALUE_DIFFERS: Final = (
+    "an attribute's initial value differs from the cluster's or another member's, and the cluster "
+    "keeps its state. Change it with a replicated method, or set it before super().__init__() if "
+    "each member needs its own"
+)
 LOST_RESULT: Final = 24
 """This stands in a batch's results for one that cannot be encoded. It is as long as the `[None]` of
 releases before 0.13.0, because the size of answers decides which sessions expire."""
@@ -109,6 +118,11 @@ class ObjectTable:
         self._skipped = frozenset(skipped)
         self.initial: InitialValues = {}
         """The values from which the objects begin, from `note_initial_values` on."""
+        self.checksums: dict[str, int] = {}
+        """Of the values that the constructors have set, by `object.attribute`."""
+        self.on_checksums: Callable[[dict[str, int]], None] = lambda checksums: None
+        """Called with a member's `checksums`, when the log has them."""
+        self._warned: set[str] = set()
         self.not_in_log: set[tuple[str, str]] = set()
         """The objects and attributes whose initial values only this member's directory has. A new
         member with this program would apply the log to other values."""
@@ -191,9 +205,20 @@ class ObjectTable:
 
     def note_initial_values(self) -> None:
         """Note what the constructors have set. Call this after `check`."""
-        self.initial = initial_values.encoded(
-            {name: target._serialize() for name, target in self._objects.items()}
-        )
+        found = {name: target._serialize() for name, target in self._objects.items()}
+        self.initial = initial_values.encoded(found)
+        self.checksums = {
+            f"{name}.{attribute}": values.checksum(value)
+            for name, state in found.items()
+            for attribute, value in state.items()
+        }
+
+    def warn_of_differences(self, checksums: dict[str, int]) -> None:
+        """Warn, once, of each attribute whose initial value has another checksum here."""
+        for attribute in differing(self.checksums, checksums):
+            if attribute not in self._warned:
+                self._warned.add(attribute)
+                log.warning(INITIAL_VALUE_DIFFERS, attribute=attribute)
 
     def begin_from(self, recorded: Recorded) -> None:
         """Replace initial values by those in the member's directory, before the first call."""
@@ -205,9 +230,9 @@ class ObjectTable:
         for name, own in self.initial.items():
             for attribute, value in recorded.get(name, {}).items():
                 if own.get(attribute, value) != value:
-                    log.info("an initial value stays as it was", attribute=f"{name}.{attribute}")
-                    target = self._objects[name]
-                    target._deserialize(target._serialize() | {attribute: values.decode_own(value)})
+                    target, kept = self._objects[name], values.decode_own(value)
+                    self.warn_of_differences({f"{name}.{attribute}": values.checksum(kept)})
+                    target._deserialize(target._serialize() | {attribute: kept})
                     own[attribute] = value
                     self.not_in_log.add((name, attribute))
 
@@ -307,6 +332,8 @@ class ObjectTable:
             self._collect_initial_values(named[INITIAL])
             return [None]
         try:
+            if CHECKSUMS in named:
+                self.on_checksums(INITIAL_CHECKSUMS.unpack(named[CHECKSUMS]))
             checked = OWN_METHODS[method].unpack([*positional])
         except SchemaError:
             return [None]

@@ -74,6 +74,7 @@ class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
         for name in ("fsync", "unsafeOpen", "passwordOptional"):
             flag(name, getattr(self, name))
         self.skipCalls = listed("skipCalls", self.skipCalls, str, "names of calls")
+        self.password: Any = _as_text(self.password)
         text_option("password", self.password)
         if text_option("bindAddress", self.bindAddress):
             normal(self.bindAddress)
@@ -87,6 +88,14 @@ class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
         """Return the data directory of the member at this address."""
         file = self.journalFile or self.fullDumpFile
         return self.directory or (f"{Path(file)}.d" if file else f"syncobj-{address}")
+
+
+def _as_text(password: object) -> object:
+    """Decode a password in bytes, which PySyncObj takes too."""
+    try:
+        return password.decode() if isinstance(password, bytes) else password
+    except UnicodeDecodeError:
+        raise InvalidOption("a password in bytes must be UTF-8: pass `password.hex()`") from None
 
 
 class _SyncCall:
@@ -222,6 +231,7 @@ class SyncObj(metaclass=_StartAfterInit):
         self.__began = False
         self._join("self", self)
         objects.on_digests = self.__host.compare
+        objects.on_checksums = self.__host.compare_initial_values
         objects.on_version = partial(tell, conf.onCodeVersionChanged)
         self.__consumers = [_consumer(each) for each in consumers or ()]
         for name, consumer in named(self.__consumers).items():
@@ -269,6 +279,11 @@ class SyncObj(metaclass=_StartAfterInit):
                 ) from error
             self.__objects.note_initial_values()
             self.__host.loop.start()
+
+    @property
+    def _is_applying(self) -> bool:
+        """Return whether the calling thread is running a replicated method."""
+        return self.__objects.is_applying
 
     def _serialize(self) -> dict[str, Any]:
         present = [*self.__dict__.items()]  # other threads may set attributes meanwhile

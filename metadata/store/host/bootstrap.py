@@ -9,15 +9,19 @@ from uuid import uuid4
 
 import trio
 
-from metadata.rpc import OnAnswer, Rpc, RpcAnswer
+from metadata.rpc import UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
 from metadata.store.auth.guests import Guest
 from metadata.store.bootstrap import (
+    COMPARE_INITIAL,
+    INITIAL_CHECKSUMS,
     INTRODUCE,
     INTRODUCTION,
     Bootstrapped,
+    InitialValuesDiffer,
     Introduction,
     New,
     decide,
+    differing,
 )
 from metadata.store.host.background import background
 from metadata.store.host.client_connections import (
@@ -74,10 +78,12 @@ async def ensure_bootstrapped(
     peers: Sequence[str],
     protection: Protection,
     listen: tuple[str, int],
+    checksums: dict[str, int],
 ) -> None:
     """Return once `directory` belongs to a member of a store. There is no timeout.
 
-    Raises MemberLost, NotAMember and Misconfigured.
+    `checksums` describe the initial values of the member's replicated objects. Raises MemberLost,
+    NotAMember, InitialValuesDiffer and Misconfigured.
     """
     fs = OsFileSystem(directory)
     if fs.exists(PROPERTIES):
@@ -87,7 +93,7 @@ async def ensure_bootstrapped(
     with keep_from_children(DirectoryLock(fs.root)):
         addresses = sorted({normal(address), *map(normal, peers)}, key=split)
         me = New(normal(address), _directory_id(fs, addresses), tuple(addresses))
-        store = await _NewMember(me, protection, listen).meet()
+        store = await _NewMember(me, protection, listen, checksums).meet()
         # The properties are what makes this directory a member, so they come after the addresses.
         # If the process crashes before that, it introduces itself again with the id in FILE_NAME.
         write_addresses(fs, usable_addresses(store.members, {}))
@@ -129,7 +135,12 @@ class _NewMember:
     exists that it can join.
     """
 
-    def __init__(self, me: New, protection: Protection, listen: tuple[str, int]) -> None:
+    def __init__(
+        self, me: New, protection: Protection, listen: tuple[str, int], checksums: dict[str, int]
+    ) -> None:
+        self._checksums = checksums
+        self._differing: set[str] = set()
+        """The names of the initial values that another new member has otherwise."""
         self._protection = protection
         self._listen = listen
         self._me = me
@@ -155,6 +166,7 @@ class _NewMember:
                 self._connections = StoreConnections(reactor.run_pass, self._protection)
                 rpc = Rpc(reactor, ReplicaId(0, b""), self._connections.send)
                 rpc.serve(INTRODUCE, INTRODUCTION, self._introduce)
+                rpc.serve(COMPARE_INITIAL, INITIAL_CHECKSUMS, self._compare)
                 self._connections.rpc = rpc
                 complaints = Complaints(reactor)
                 self._guests = StoreGuests(
@@ -194,6 +206,11 @@ class _NewMember:
                 self._news.set()
         on_answer(RpcAnswer(INTRODUCTION.pack(self._me)))
 
+    def _compare(self, sender: ReplicaId, theirs: dict[str, int], on_answer: OnAnswer) -> None:
+        self._members.get(sender.node, Guest()).check_member()
+        self._differing.update(differing(self._checksums, theirs))
+        on_answer(RpcAnswer(self._checksums))
+
     # --- asking
 
     async def _ask_until_bootstrapped(self) -> Bootstrapped:
@@ -205,6 +222,9 @@ class _NewMember:
             async with trio.open_nursery() as nursery:
                 for address in self._others:
                     nursery.start_soon(self._ask, address)
+            if self._differing:
+                names = ", ".join(sorted(self._differing))
+                raise InitialValuesDiffer(f"the members have different initial values of {names}")
             found = decide(self._me, self._answers, cluster_id)
             if type(found) is Bootstrapped:
                 return found
@@ -220,3 +240,15 @@ class _NewMember:
         mine = INTRODUCTION.pack(self._me)
         answer = await ask_once(self._connections, address, INTRODUCE, mine, INTRODUCTION)
         self._answers[address] = answer.message if answer.error else answer.value
+        if (
+            self._checksums
+            and type(answer.value) is New
+            and answer.value.addresses == self._me.addresses
+        ):
+            theirs = await ask_once(
+                self._connections, address, COMPARE_INITIAL, self._checksums, INITIAL_CHECKSUMS
+            )
+            if theirs.error is None:
+                self._differing.update(differing(self._checksums, theirs.value))
+            elif theirs.error != UNSUPPORTED:
+                self._answers[address] = theirs.message

@@ -33,6 +33,7 @@ from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, ReplicatedObjec
 from metadata.store.state.members import ListedMember
 from metadata.store.tls import Tls
 from metadata.store.values import StoreLimits
+from raftlog import free_ports
 from raftlog.addresses import is_loopback, join, split
 from raftlog.backoff import Backoff
 from raftlog.boundary import PeriodicTask
@@ -252,7 +253,7 @@ async def open_store(
     The member keeps its data in `directory`, and is reached at `address`. `peers` are the other
     members' addresses, with or without this one's. Those who create a store together must list the
     same members; one that is added later lists the current ones. `timeout` limits each call, in
-    seconds.
+    seconds. A single member may have port 0 for any free port, which `Store.members` then shows.
 
     The first start waits, without a timeout, until all members have been started, and creates the
     store with them. A member that was added later (`Store.add_member`) joins the existing store.
@@ -281,6 +282,10 @@ async def open_store(
     require_trio("open")
     directory = Path(arguments.path("directory", directory)).absolute()  # noqa: ASYNC240
     peers = arguments.listed("peers", peers, str, "addresses")
+    if str(address).endswith(":0"):
+        if listen or {*peers} - {address}:
+            raise Misconfigured("port 0 is only for a single member, without `peers` and `listen`")
+        address, peers = join(split(address, to_bind=True)[0], free_ports.pick(1)[0]), []
     for each in (address, *peers):
         check_address(each)
     where = split(arguments.text_option("listen", listen) or address)
@@ -296,11 +301,11 @@ async def open_store(
     protection.unsafe_open = arguments.flag("unsafe_open", unsafe_open)
     has_secrets = protection.secret.strip() and protection.peer_secret.strip()
     if not (has_secrets or tls or unsafe_open or is_loopback(where[0])):
+        is_blank = protection.secret.isspace() or protection.peer_secret.isspace()
+        blank = " A secret of only white space does not count." if is_blank else ""
         raise Misconfigured(
-            f"whoever reaches {join(*where)} could read and change all keys. Give members and "
-            "clients TLS, or a secret (secret=, QUORATE_META_SECRET), with secret_optional=True "
-            "(--secret-optional) while some still run without it. unsafe_open=True (--unsafe-open) "
-            "leaves the port open. A secret or peer secret of only white space does not count"
+            f"refusing to listen on {join(*where)} without protection: pass secret= "
+            f"(QUORATE_META_SECRET) or tls=.{blank} docs/embed/security.md has the other ways"
         )
     if objects is not None and secret and tls is None:
         await protection.derive_certificate()
@@ -308,7 +313,8 @@ async def open_store(
         protection.accepting.advertised_hosts = [split(address)[0]]
     if tls is not None and not tls.trusted_ca_file and {*peers} - {address}:
         raise Misconfigured("members with TLS verify each other: give trusted_ca_file")
-    await ensure_bootstrapped(directory, address, peers, protection, where)
+    checksums = {} if objects is None else objects.initial_checksums()
+    await ensure_bootstrapped(directory, address, peers, protection, where, checksums)
 
     def prepare() -> _Opened:
         host = RaftHost(

@@ -217,6 +217,10 @@ class ReplicatedObjects(Protocol):
         application's objects. The result must be plain data, and the same on every member. Raises
         CorruptLog."""
 
+    def initial_checksums(self) -> dict[str, int]:
+        """Return checksums of the initial values, by name, on which a new store's members must
+        agree."""
+
     def captured(self) -> Iterable[tuple[str, bytes]]:
         """Return the whole state as of this call, in named parts, for a snapshot."""
 

@@ -30,7 +30,7 @@ def test_members_use_tls_and_clients_the_password(monkeypatch):
         await serve(mesh, sock, theirs)
 
     monkeypatch.setattr(Mesh, "_serve", noting)
-    with two_members(lambda: values, ReplDict, password="long and random") as (first, _):
+    with two_members(lambda: values, ReplDict, password=b"long and random") as (first, _):
         values.set("key", "value", sync=True, timeout=PATIENCE_S)
         address = first.selfNode.address
         with metadata.blocking.connect(address, secret="long and random", timeout=60) as client:

@@ -113,3 +113,14 @@ async def test_a_directory_at_level_2_has_a_version_that_earlier_releases_refuse
         async with open_store(tmp_path, address) as store:
             await store.update_member(address, address)
         assert "format.version=4" in (tmp_path / "meta.properties").read_text()
+
+
+async def test_a_single_member_takes_any_free_port(tmp_path):
+    for revision in (2, 3):
+        async with metadata.open(tmp_path, "127.0.0.1:0", timeout=60) as store:
+            (member,) = await store.members()
+            async with metadata.connect(member.address, timeout=60) as client:
+                assert await client.put("key", "value") == revision
+    with pytest.raises(metadata.Misconfigured, match="only for a single member"):
+        async with metadata.open(tmp_path, "127.0.0.1:0", [member.address]):
+            pass

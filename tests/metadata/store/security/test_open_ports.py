@@ -37,7 +37,7 @@ def address(monkeypatch):
     ],
 )
 async def test_a_member_does_not_serve_everybody(tmp_path, address, options):
-    with pytest.raises(metadata.Misconfigured, match="could read and change all keys"):
+    with pytest.raises(metadata.Misconfigured, match="without protection: pass secret="):
         async with metadata.open(tmp_path, address, **options):
             pass
     assert not list(tmp_path.iterdir())
