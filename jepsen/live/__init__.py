@@ -10,6 +10,6 @@ Meanwhile, `periodic_check` has a `checker_process` check the history, and `fail
 `leaders`. `roles` says which clients only read, and `not_tried` which bugs a run had no chance to
 show.
 
-`fixture_brokers` (with `fixture_cluster`) and `fixture_store` run the clusters of the pytest
-fixtures `kafka` and `metadata_store`, with faults on request.
+`fixture_brokers` (with `fixture_cluster`) and `fixture_store` (with `fixture_member`) run the
+clusters of the pytest fixtures `kafka` and `metadata_store`, with faults on request.
 """

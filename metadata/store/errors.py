@@ -163,8 +163,10 @@ def encode(error: Refused) -> list[Any]:
     return [type(error).__name__, str(error), error.number]
 
 
-def decode(fields: Any) -> Refused:
+def decode(fields: Any) -> StoreError:
     """Rebuild an error from the result of `encode`. An unknown error of a later release becomes an
     InvalidRequest."""
     name, text, number = fields
+    if name == Unavailable.__name__:  # See `StoreMember.refusal`.
+        return Unavailable(text)
     return KINDS.get(name, InvalidRequest)(text, number)

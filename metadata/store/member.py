@@ -142,6 +142,8 @@ class StoreMember:
         )
         self.authenticator = StoreAuthenticator(reactor, self.machine.auth)
         self.unapplied_users = UnappliedUsers(reactor, replica)
+        self.refusal = ""
+        """If a test has set this reason, clients' calls fail at once with Unavailable."""
         self.open_port = ""
         """Why clients could pose as members, if they could. Authentication then cannot be
         enabled."""

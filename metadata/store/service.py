@@ -97,6 +97,11 @@ NEEDS: Final = {
 """While authentication is enabled, these operations need this access. All others need the role
 root."""
 
+LOCAL: Final = frozenset(
+    [INTRODUCE, IS_NEEDED, "login", "unwatch", "in_parts", "part", "members", "status"]
+)
+"""These operations are served in spite of `StoreMember.refusal`."""
+
 _NUMBER: Final = Int(0)
 _READ: Final = tuple_of(range=Items(ANYTHING, high=20), max_age_ms=Maybe(_NUMBER))
 _DESCRIBE: Final = tuple_of(what=Int(0, GRANTS_OF_ROLE), name=NAME)
@@ -164,7 +169,7 @@ class StoreService:
             ("describe_auth", _DESCRIBE, self._describe_auth),
         ):
             need = NEEDS.get(operation, RequiredAccess.ROOT)
-            rpc.serve(operation, arguments, self._users.guarded(serve, need))
+            rpc.serve(operation, arguments, self._users.guarded(serve, need, operation in LOCAL))
 
     def connected(self, client: int, guest: Guest) -> None:
         """Register a client's new connection."""
@@ -567,7 +572,7 @@ def _left(left: Any) -> RpcAnswer:
     return RpcAnswer(left)
 
 
-def _refuse(error: Refused, on_answer: OnAnswer) -> None:
+def _refuse(error: StoreError, on_answer: OnAnswer) -> None:
     on_answer(refusal(error))
 
 

@@ -70,14 +70,17 @@ class GuestUsers:
         """Return the user of a connection, or None if it has not authenticated."""
         return self._users.get(client)
 
-    def guarded(self, serve: Handler, need: RequiredAccess) -> Handler:
+    def guarded(self, serve: Handler, need: RequiredAccess, always: bool = False) -> Handler:
         """Wrap a handler so that it only serves clients with the required access. An unexpected
-        exception of the handler closes the client's connection."""
+        exception of the handler closes the client's connection. With `always`, the member's
+        `refusal` does not apply."""
         auth, check, refusals = self._auth, self._permissions.check, self._refusals
 
         def guard(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
             try:
-                if not auth.enabled and sender.node in refusals:
+                if (reason := self._member.refusal) and not always:
+                    on_answer(RpcAnswer([Unavailable.__name__, reason, 0], REFUSED, reason))
+                elif not auth.enabled and sender.node in refusals:
                     on_answer(self._refused(refusals[sender.node]))
                 elif not auth.enabled or self.allows(sender.node, on_answer, check, need):
                     serve(sender, arguments, on_answer)

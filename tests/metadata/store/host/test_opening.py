@@ -15,6 +15,7 @@ from metadata.store.host.opening import open_store
 from metadata.store.values import MemberStatus
 from raftlog import free_ports
 from raftlog.addresses import split
+from raftlog.errors import Misconfigured
 
 
 @pytest.fixture
@@ -117,10 +118,10 @@ async def test_a_directory_at_level_2_has_a_version_that_earlier_releases_refuse
 
 async def test_a_single_member_takes_any_free_port(tmp_path):
     for revision in (2, 3):
-        async with metadata.open(tmp_path, "127.0.0.1:0", timeout=60) as store:
+        async with open_store(tmp_path, "127.0.0.1:0", timeout=60) as store:
             (member,) = await store.members()
-            async with metadata.connect(member.address, timeout=60) as client:
+            async with connect(member.address, timeout=60) as client:
                 assert await client.put("key", "value") == revision
-    with pytest.raises(metadata.Misconfigured, match="only for a single member"):
-        async with metadata.open(tmp_path, "127.0.0.1:0", [member.address]):
+    with pytest.raises(Misconfigured, match="only for a single member"):
+        async with open_store(tmp_path, "127.0.0.1:0", [member.address]):
             pass
