@@ -4,7 +4,7 @@ import pytest
 
 from tests.kits.live.cluster import ROOT
 from tests.kits.pages.cluster import DESK
-from tests.kits.pages.reader import block_of, reading
+from tests.kits.pages.reader import block_of, follow, reading
 from tests.kits.store import real_etcd as etcd
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
@@ -53,8 +53,10 @@ def test_recovery(site):
     site.environment["QUORATE_META_SECRET"] = SECRET
     members = [site.machine(number) for number in (1, 2, 3)]
     with reading("embed/recovery.md", members[0]) as page:
+        page.take("backup.snapshot")  # It needs the store that the page starts next.
         survivor, *lost = page.start("--peer=", members)
         page.follow("put precious")
+        follow(block_of("embed/recovery.md", "backup.snapshot"), members[0])
         for machine, process in zip(members[1:], lost, strict=True):
             process.interrupt()
             machine.run("rm -r data")
@@ -73,7 +75,7 @@ def test_security(site, desk):
     site.environment["PATH"] = f"{etcd.PROGRAM.parent}:{site.environment['PATH']}"
     members = [site.machine(number) for number in (1, 2, 3)]
     with reading("embed/security.md", desk) as page:
-        page.follow("openssl")
+        page.follow("openssl req")
         for name in ("ca.pem", "member.pem"):
             for machine in members:
                 machine.save(name, desk.run(f"cat {name}"))
@@ -82,6 +84,12 @@ def test_security(site, desk):
 
 def test_pysyncobj(desk):
     with reading("embed/pysyncobj.md", desk):
+        pass
+
+
+@pytest.mark.guard
+def test_testing(desk):
+    with reading("embed/testing.md", desk):
         pass
 
 

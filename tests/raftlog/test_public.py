@@ -15,7 +15,7 @@ from raftlog.errors import RaftError
 from tests.releases.interface import PUBLIC
 
 ROOT = Path(__file__).resolve().parents[2]
-GUIDE = ROOT / "docs/embed/raftlog.md"
+GUIDE = "".join((ROOT / f"docs/{part}/raftlog.md").read_text() for part in ("embed", "reference"))
 
 
 @pytest.mark.parametrize("name", [name for name in PUBLIC if name.startswith("raftlog")])
@@ -58,7 +58,7 @@ def test_importing_raftlog_brings_neither_trio_nor_the_kafka_packages() -> None:
 
 
 def test_the_guide_speaks_only_of_names_that_exist() -> None:
-    dotted = set(re.findall(r"`(raftlog(?:\.\w+)+)[`(]", GUIDE.read_text()))
+    dotted = set(re.findall(r"`(raftlog(?:\.\w+)+)[`(]", GUIDE))
     assert dotted
     for path in dotted:
         module, _, name = path.rpartition(".")
@@ -69,6 +69,6 @@ def test_the_guide_speaks_only_of_names_that_exist() -> None:
 
 
 def test_the_guide_names_every_error() -> None:
-    text = GUIDE.read_text()
+    text = GUIDE
     for error in RaftError.__subclasses__():
         assert f"`{error.__name__}`" in text, f"{error.__name__} is not in the guide"
