@@ -53,7 +53,6 @@ def test_readme(site):
         cluster = machine.start("make quorum")
         wait_for(lambda: "Bootstrap address" in cluster.output, SOON_S, "the brokers")
         assert "1000" in page.follow("quorate consume").split()
-        page.follow("quorate sql")
         cluster.interrupt()
         page.take("pip install")  # This machine has no package index; `test_install` runs pip.
         for text in FAILOVER:
@@ -74,7 +73,7 @@ def test_the_failover_test_of_the_readme(site):
 def test_getting_started(site):
     machine = in_checkout(site)
     with reading("start/getting-started.md", machine) as page:
-        page.own = {"/tmp/quorate-dev-6m1k0gxt": "[...]", "23419": "[...]"}
+        page.own = {"23419": "[...]"}
         (cluster,) = page.start("make quorum")
         page.own = {"23419": re.search(r"kill -9 (\d+)", cluster.output)[1]}
         (member,) = page.start("--group workers")

@@ -1,7 +1,10 @@
+import re
+
 import pytest
 
+from tests.kits.live.waiting import wait_for
 from tests.kits.pages.cluster import DESK
-from tests.kits.pages.reader import block_of, follow, reading
+from tests.kits.pages.reader import SOON_S, block_of, follow, reading
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
@@ -15,10 +18,75 @@ def desk(site):
     return machine
 
 
+def start_second_cluster(desk):
+    desk.start("quorate dev --nodes 1 --port 19092 --ready-file second")
+    wait_for((desk.home / "second").exists, SOON_S, "the second cluster")
+
+
 @pytest.mark.guard
 def test_topics(desk):
     with reading("use/topics.md", desk):
         pass
+    with reading("use/records.md", desk):
+        pass
+    with reading("use/retention.md", desk):
+        pass
+
+
+def test_commands(desk):
+    with reading("use/commands.md", desk):
+        pass
+
+
+def test_copying(desk):
+    start_second_cluster(desk)
+    with reading("use/copying.md", desk):
+        pass
+    read = "quorate consume {} --until-end --format '%k %s\\n' | sort"
+    original = desk.run(read.format("orders"))
+    assert "ann@example.org" in original
+    assert desk.run(read.format("orders-2")) == original
+    assert desk.run(read.format("orders -b 127.0.0.1:19092")) == original
+    assert not re.search("ann|example", desk.run(read.format("orders-clean")))
+
+
+def test_sending_again(desk):
+    with reading("use/producers.md", desk) as page:
+        page.take("acks=all")
+
+
+def test_a_slow_handler(desk):
+    """The job takes seconds here. With a shorter poll interval, the consumer leaves its group."""
+    quick = {"sleep(20 * 60)": "sleep(6)"}
+    with reading("use/consumers.md", desk) as page:
+        page.own = quick
+        page.take("group.id=billing")
+    script = block_of("use/consumers.md", "sleep(20 * 60)")
+    follow(script.replaced(quick | {"30 * 60 * 1000": "2000", '"render"': '"hasty"'}), desk)
+    hasty = desk.type("python render.py")
+    assert hasty.wait() == 1
+    assert "maximum poll interval" in hasty.output
+
+
+def test_share_groups(desk):
+    with reading("use/share-groups.md", desk) as page:
+        page.start("python worker.py")
+
+
+def test_a_standby(site):
+    desk = site.machine(DESK)
+    source = desk.start("quorate dev --nodes 1 --ready-file ready")
+    wait_for((desk.home / "ready").exists, SOON_S, "the source")
+    start_second_cluster(desk)
+    desk.run("quorate topic create orders; echo tea | quorate produce orders")
+    copied = "quorate consume orders --until-end -b 127.0.0.1:19092 || true"
+    with reading("use/standby.md", desk) as page:
+        (mirror,) = page.start("mirror run")
+        wait_for(lambda: "tea" in desk.run(copied).split(), SOON_S, "the copy")
+        source.interrupt()
+        mirror.interrupt()
+    desk.run("echo jam | quorate produce orders -b 127.0.0.1:19092")
+    assert desk.run(copied).split()[:2] == ["tea", "jam"]
 
 
 def test_queues(desk):
@@ -58,6 +126,19 @@ def test_consumer_lag_and_offsets(desk):
     assert "billing" not in desk.run("quorate group list")
 
 
+def test_reprocessing_of_a_streams_application(desk):
+    """An ordinary group with these topics stands in for the application."""
+    desk.run("""
+        quorate topic create orders my-application-counts-{repartition,changelog}
+        seq 3 | quorate produce orders
+        quorate consume orders --group my-application --count 3
+    """)
+    with reading("use/streams.md", desk):
+        pass
+    assert "my-application" not in desk.run("quorate topic list")
+    assert "1\n2\n3\n" in desk.run("quorate consume orders --group my-application --until-end")
+
+
 def test_daily_commands_of_operators(desk):
     for page, texts in {
         "monitoring": (
@@ -72,3 +153,11 @@ def test_daily_commands_of_operators(desk):
     }.items():
         for text in texts:
             follow(block_of(f"operate/{page}.md", text), desk)
+
+
+def test_finding_the_record_that_crashes_a_consumer(desk):
+    desk.run("""
+        quorate topic create orders
+        printf '%s\\n' '{"n": 0}' '{"n": 1}' '{"n": 2}' '{"n":' '{"n": 4}' | quorate produce orders
+    """)
+    follow(block_of("use/groups.md", "--errors keep"), desk)

@@ -440,7 +440,7 @@ def test_a_number_beyond_a_double_is_infinite_as_in_python(topics):
 
 
 def test_the_manuals_query_reads_decimals_in_connects_envelope(topics):
-    manual = (Path(__file__).parents[5] / "docs/use/tables.md").read_text()
+    manual = (Path(__file__).parents[5] / "docs/reference/tables.md").read_text()
     [query] = re.findall(r"`(select [^`]*from_base64[^`]*)`", manual)
     texts = ["AcI=", "/z4=", "AIAAAAAAAAAA", None]
     topics.put([{"schema": {}, "payload": {"price": each}} for each in texts], name="payments")
