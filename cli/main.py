@@ -13,6 +13,7 @@ from click.exceptions import NoArgsIsHelpError
 from cli.exits import ExitCode, exit_code
 from cli.input import pointers
 from cli.input.encoding import require_text
+from cli.input.help_texts import keep_whole
 from cli.terminal.output import (
     echo,
     flush_stdout,
@@ -179,6 +180,7 @@ class LazyGroup(click.Group):
             return None
         command = getattr(importlib.import_module(entry.module), entry.attribute)
         assert isinstance(command, click.Command)
+        keep_whole(command)
         return command
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

@@ -2,11 +2,16 @@
 
 import click
 
+from cli.input.help_texts import examples
+
 
 @click.command(
-    epilog="Example: quorate completion bash > ~/.local/share/bash-completion/completions/quorate"
-    "    or, for zsh in ~/.zshrc, after compinit: source <(quorate completion zsh)"
-    "    or: quorate completion fish > ~/.config/fish/completions/quorate.fish"
+    epilog=examples(
+        "quorate completion bash > ~/.local/share/bash-completion/completions/quorate",
+        "quorate completion fish > ~/.config/fish/completions/quorate.fish",
+        "# For zsh, in ~/.zshrc after compinit:",
+        "source <(quorate completion zsh)",
+    )
 )
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 @click.pass_context

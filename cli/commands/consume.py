@@ -10,6 +10,7 @@ from click.shell_completion import CompletionItem
 
 from cli.commands.decoding import decode_option, decoding_if
 from cli.input.completion import complete_groups, complete_topics
+from cli.input.help_texts import examples
 from cli.input.names import name_argument
 from cli.input.param_type import ParamType
 from cli.input.values import Amount, MomentType, as_given
@@ -127,9 +128,12 @@ def _selection(given: dict[str, Any]) -> RecordSelection:
 
 
 @click.command(
-    epilog="Example: quorate consume orders --until-end --format '%p %o %k=%s\\n'"
-    "    or, one JSON object per line: quorate consume orders refunds --last 10 --output json"
-    "    or: quorate consume orders --since 2h --until 1h --field 'total>100'"
+    epilog=examples(
+        "quorate consume orders --until-end --format '%p %o %k=%s\\n'",
+        "# One JSON object per line:",
+        "quorate consume orders refunds --last 10 --output json",
+        "quorate consume orders --since 2h --until 1h --field 'total>100'",
+    )
 )
 @selection_options
 @click.option(

@@ -12,6 +12,7 @@ import click
 
 from cli.commands.delaying import DelayOptions, delay_options, delay_topic_for, warn_of_idle_headers
 from cli.input.completion import complete_topics
+from cli.input.help_texts import examples
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
@@ -192,9 +193,12 @@ def schema_options[Command: Callable[..., Any]](command: Command) -> Command:
 
 
 @click.command(
-    epilog="Example: quorate topic create numbers; seq 1000 | quorate produce numbers    or: "
-    "quorate produce users --key-separator : --file users.txt    or, a copy of a topic: "
-    "quorate consume orders -e -o json | quorate produce copy --input json"
+    epilog=examples(
+        "quorate topic create numbers; seq 1000 | quorate produce numbers",
+        "quorate produce users --key-separator : --file users.txt",
+        "# Copy a topic:",
+        "quorate consume orders -e -o json | quorate produce copy --input json",
+    )
 )
 @name_argument("topic", "--topic", shell_complete=complete_topics)
 @click.option(

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.input.completion import complete_brokers, complete_topics
+from cli.input.help_texts import examples
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.shared_options import (
@@ -49,9 +50,12 @@ until_moved = wait_option(
 
 
 @click.command(
-    epilog="Example: quorate topic reassign orders --brokers 4,2,3    or: "
-    "quorate topic reassign orders --export > plan.json, edit it, and "
-    "quorate topic reassign --reassignment-json-file plan.json"
+    epilog=examples(
+        "quorate topic reassign orders --brokers 4,2,3",
+        "# Export a plan, and apply it after you have edited it:",
+        "quorate topic reassign orders --export > plan.json",
+        "quorate topic reassign --reassignment-json-file plan.json",
+    )
 )
 @name_argument("name", "--topic", required=False, shell_complete=complete_topics)
 @click.option(

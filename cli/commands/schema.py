@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 import click
 import msgspec
 
+from cli.input.help_texts import examples
 from cli.input.param_type import ParamType
 from cli.input.paths import InputFile, UserPath
 from cli.shared_options import (
@@ -143,7 +144,11 @@ def _row(entry: SchemaEntry) -> dict[str, Any]:
 
 
 @schema.command(
-    "list", epilog="Example: quorate schema list    or: quorate schema list orders-value"
+    "list",
+    epilog=examples(
+        "quorate schema list",
+        "quorate schema list orders-value",
+    ),
 )
 @click.argument("subject", type=Subject(), required=False)
 @click.option("--prefix", default="", help="Only subjects that start with this.")
@@ -185,7 +190,10 @@ def _live_versions(client: RegistryClient, subject: str) -> list[int]:
 
 
 @schema.command(
-    epilog="Example: quorate schema get orders-value > order.avsc    or: quorate schema get --id 7"
+    epilog=examples(
+        "quorate schema get orders-value > order.avsc",
+        "quorate schema get --id 7",
+    )
 )
 @click.argument("subject", type=Subject(), required=False)
 @click.option("--version", type=Version(), help="The subject's version to print. [default: latest]")
@@ -220,8 +228,10 @@ def get(
 
 
 @schema.command(
-    epilog="Example: quorate schema register orders-value order.avsc    or: quorate schema "
-    "register orders-value order.proto -r shop/address.proto=address"
+    epilog=examples(
+        "quorate schema register orders-value order.avsc",
+        "quorate schema register orders-value order.proto -r shop/address.proto=address",
+    )
 )
 @draft_options
 @output_option

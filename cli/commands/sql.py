@@ -8,8 +8,9 @@ from typing import Any
 
 import click
 
+from cli.input.help_texts import examples
 from cli.input.paths import UserPath
-from cli.input.values import MomentType
+from cli.input.values import Int64, MomentType
 from cli.shared_options import (
     Setting,
     Target,
@@ -27,12 +28,14 @@ from partitions.clients.tools.errors import Invalid
 from partitions.clients.tools.tables.options import FORMATS, ON_ERRORS, SAMPLE, TableOptions
 
 _OF_FILES = ("json", "csv", "parquet")
-_OFFSET = click.IntRange(0, 2**63 - 1)
+_OFFSET = Int64(0)
 
 
 @click.command(
-    epilog='Example: quorate sql "select city, sum(total) from orders group by 1"'
-    "    or: quorate sql 'from \"shop.orders\"' --since yesterday --until today --file day.parquet"
+    epilog=examples(
+        'quorate sql "select city, sum(total) from orders group by 1"',
+        "quorate sql 'from \"shop.orders\"' --since yesterday --until today --file day.parquet",
+    )
 )
 @click.argument("query")
 @click.option(

@@ -9,7 +9,8 @@ from typing import Any
 import click
 
 from cli.input.completion import complete_topics, complete_transactional_ids
-from cli.input.values import Seconds
+from cli.input.help_texts import examples
+from cli.input.values import Int64, Seconds
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.text import hint, printable
@@ -67,8 +68,11 @@ def txn() -> None:
 
 @txn.command(
     "list",
-    epilog="Example: quorate txn list --longer-than 60    or, if consumers are stuck: "
-    "quorate txn list --hanging",
+    epilog=examples(
+        "quorate txn list --longer-than 60",
+        "# If consumers are stuck:",
+        "quorate txn list --hanging",
+    ),
 )
 @click.option(
     "--state",
@@ -291,14 +295,16 @@ async def _find(client: Client, names: list[str]) -> list[DescribedTransaction |
 
 
 @txn.command(
-    epilog="Example: quorate txn abort orders 3 --start-offset 1042    or: quorate txn abort --id "
-    "billing-1"
+    epilog=examples(
+        "quorate txn abort orders 3 --start-offset 1042",
+        "quorate txn abort --id billing-1",
+    )
 )
 @click.argument("topic", required=False, shell_complete=complete_topics)
 @click.argument("partition", required=False, type=click.IntRange(0, 2**31 - 1))
 @click.option(
     "--start-offset",
-    type=click.IntRange(0, 2**63 - 1),
+    type=Int64(0),
     help="The offset of the transaction's first record, as `txn list --hanging` shows it.",
 )
 @click.option(

@@ -8,5 +8,6 @@ ones before a command has changed anything.
 - `encoding` rejects arguments that are not UTF-8, and `passwords` prompts for a new password.
 - `names` and `other_spellings` accept the spellings of Kafka's tools.
 - `pointers` runs or suggests our command or option when a user types that of another tool.
+- `help_texts` keeps summaries and examples whole.
 - `completion` finds names for shell completion, and `shells` passes them to bash, zsh and fish.
 """

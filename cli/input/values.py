@@ -52,6 +52,17 @@ class Seconds(click.FloatRange):
         return seconds
 
 
+class Int64(click.IntRange):
+    """click's type for an offset or an id of 64 bits. The help shows only its minimum."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        """Convert the value to a number, and check its range."""
+        number: int = super().convert(value, param, ctx)
+        if number >= 2**63:
+            self.fail(f"{number} is not in the range of 64-bit numbers.", param, ctx)
+        return number
+
+
 class Amount(click.IntRange):
     """click's type for a duration or a size, converted to a whole number of `unit`."""
 

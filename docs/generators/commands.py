@@ -4,7 +4,6 @@ The committed page lists the commands. On the site of `make docs`, it has their 
 """
 
 import copy
-import sys
 from collections.abc import Iterator
 
 import click
@@ -113,7 +112,7 @@ def reference(*, full: bool = False) -> str:
             if full:
                 parts += _full_help(path, shared)
             elif len(path) > 1:
-                parts.append(_context(path).command.get_short_help_str(sys.maxsize) + "\n")
+                parts.append(_context(path).command.get_short_help_str() + "\n")
     return "\n".join(parts)
 
 

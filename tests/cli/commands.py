@@ -39,9 +39,7 @@ class Command(NamedTuple):
         """The command with the arguments of its first example."""
         if self.name in ARGUMENTS:
             return [*self.name.split(), *ARGUMENTS[self.name]]
-        example = re.search(
-            rf"quorate ({self.name}\b.*?)(    |[;|&<>)\n]|$)", self.definition.epilog
-        )
+        example = re.search(rf"quorate ({self.name}\b.*?)([;|&<>)\n]|$)", self.definition.epilog)
         return shlex.split(example[1])
 
     def with_options(self, *options: str) -> list[str]:

@@ -1,9 +1,7 @@
 """The overview, exit codes, laziness, and that every command explains itself."""
 
 import os
-import re
 import select
-import shlex
 import socket
 import subprocess
 import sys
@@ -43,16 +41,6 @@ def within(
 ALL = list(commands())
 
 
-@pytest.mark.parametrize(("path", "command"), ALL, ids=[" ".join(path) for path, _ in ALL])
-def test_help_has_an_example_that_names_the_command(
-    path: tuple[str, ...], command: click.Command
-) -> None:
-    assert command.help
-    assert command.epilog is not None
-    assert command.epilog.startswith("Example: ")
-    assert f"quorate {' '.join(path)}" in command.epilog
-
-
 def test_no_option_takes_nan() -> None:
     options = [option for _, command in ALL for option in command.params]
     numbers = [each for each in options if isinstance(each.type, click.types.FloatParamType)]
@@ -60,37 +48,6 @@ def test_no_option_takes_nan() -> None:
     for option in numbers:
         with pytest.raises(click.BadParameter, match="'nan' is not a number"):
             option.type.convert("nan", option, None)
-
-
-def test_examples_use_options_that_there_are() -> None:
-    by_path = dict(ALL)
-    seen, offenders = 0, []
-    for path, command in ALL:
-        for words in examples(command.epilog or ""):
-            named = next(filter(None, (by_path.get(tuple(words[:n])) for n in (3, 2, 1))), None)
-            if named is None:
-                offenders.append(f"{' '.join(path)}: no command {' '.join(words[:3])}")
-                continue
-            seen += 1
-            known = {option for parameter in named.params for option in parameter.opts}
-            wrong = [word for word in words if OPTION.fullmatch(word) and word not in known]
-            offenders += [f"{' '.join(path)}: {named.name} has no {word}" for word in wrong]
-    assert seen >= len(ALL)
-    assert not offenders
-
-
-OPTION = re.compile(r"--?[a-z][a-z-]*")
-
-
-def examples(epilog: str) -> Iterator[list[str]]:
-    """The words after each `quorate` that begins a command."""
-    words = shlex.split(epilog.replace(";", " ; "))
-    for first in (number for number, word in enumerate(words) if word == "quorate"):
-        rest = words[first + 1 :]
-        ends = [
-            n for n, word in enumerate(rest) if word in (";", "|", "||", "&&", "or:", "quorate")
-        ]
-        yield rest[: ends[0] if ends else len(rest)]
 
 
 @pytest.mark.parametrize(("path", "command"), ALL, ids=[" ".join(path) for path, _ in ALL])

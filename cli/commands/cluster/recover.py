@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from cli.input.help_texts import examples
 from cli.input.paths import InputFile, UserPath
 from cli.shared_options import dry_run_option, output_option
 from partitions.clients.tools.errors import Failed, Invalid, PreconditionFailed
@@ -18,13 +19,13 @@ from partitions.clients.tools.errors import Failed, Invalid, PreconditionFailed
 if TYPE_CHECKING:
     from cli.offline.recovery import GroupSelection
 
-EPILOG = """Example: quorate cluster recover --config broker3.toml --metadata --partition orders:0
---compare 4.json
-
-For a cluster that is restored from volume snapshots, on each broker: quorate cluster recover
---config broker3.toml --restored-as 2026-03-14
-
-Add --force-unclean-recovery to apply it. docs/operate/recovery.md is the runbook."""
+EPILOG = examples(
+    "quorate cluster recover --config broker3.toml --metadata --partition orders:0 "
+    "--compare 4.json",
+    "# On each broker of a cluster that is restored from volume snapshots:",
+    "quorate cluster recover --config broker3.toml --restored-as 2026-03-14",
+    "# Add --force-unclean-recovery to apply it. docs/operate/recovery.md is the runbook.",
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,9 +9,10 @@ import click
 from cli.commands.group.files import read_csv, to_csv
 from cli.commands.group.selection import groups_argument, require_one_choice, selected
 from cli.input.completion import complete_topics
+from cli.input.help_texts import examples
 from cli.input.partitions import PartitionSelectionType
 from cli.input.paths import InputFile
-from cli.input.values import Duration, MomentType
+from cli.input.values import Duration, Int64, MomentType
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
@@ -30,8 +31,11 @@ _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": 
 
 @click.command(
     "reset-offsets",
-    epilog="Example: quorate group reset-offsets billing --topic orders:0,1 --shift-by -100"
-    "    then the same with --execute",
+    epilog=examples(
+        "quorate group reset-offsets billing --topic orders:0,1 --shift-by -100",
+        "# Apply what that has shown:",
+        "quorate group reset-offsets billing --topic orders:0,1 --shift-by -100 --execute",
+    ),
 )
 @groups_argument
 @click.option(
@@ -50,7 +54,7 @@ _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": 
     is_flag=True,
     help="Keep the committed offset, or move to the end if there is none.",
 )
-@click.option("--to-offset", type=click.IntRange(0, 2**63 - 1), help="Move to this offset.")
+@click.option("--to-offset", type=Int64(0), help="Move to this offset.")
 @click.option("--shift-by", type=int, help="Move by this many offsets; backwards if negative.")
 @click.option(
     "--to-datetime",

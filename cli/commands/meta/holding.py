@@ -12,6 +12,7 @@ import click
 
 from cli.commands.meta.connecting import ask, use
 from cli.commands.meta.keys import document
+from cli.input.help_texts import examples
 from cli.input.values import Amount
 from cli.shared_options import StoreTarget, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record
@@ -61,8 +62,11 @@ class _WithCommand(click.Command):
 
 @click.command(
     cls=_WithCommand,
-    epilog="Example: quorate meta lock nightly ./backup.sh    or, until Ctrl-C: "
-    "quorate meta lock nightly",
+    epilog=examples(
+        "quorate meta lock nightly ./backup.sh",
+        "# Until Ctrl-C:",
+        "quorate meta lock nightly",
+    ),
 )
 @ttl_option
 @output_option
@@ -99,8 +103,11 @@ def lock(
 
 @click.command(
     cls=_WithCommand,
-    epilog="Example: quorate meta elect scheduler ./scheduler    or, to show the leader: "
-    "quorate meta elect --show scheduler",
+    epilog=examples(
+        "quorate meta elect scheduler ./scheduler",
+        "# To show the leader:",
+        "quorate meta elect --show scheduler",
+    ),
 )
 @click.option(
     "--value",

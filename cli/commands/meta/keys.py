@@ -9,6 +9,7 @@ import click
 
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.lease import LEASE
+from cli.input.help_texts import examples
 from cli.input.values import Seconds
 from cli.records.encodings import json_value
 from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
@@ -53,7 +54,10 @@ def get(key: str, revision: int, max_age: float, output: str, members: StoreTarg
 
 
 @click.command(
-    epilog="Example: quorate meta put greeting hello    or: quorate meta put settings - < file"
+    epilog=examples(
+        "quorate meta put greeting hello",
+        "quorate meta put settings - < file",
+    )
 )
 @click.argument("key", type=click.UNPROCESSED)
 @click.argument("value", type=click.UNPROCESSED)
@@ -68,7 +72,11 @@ def put(key: str, value: str, lease: int | None, output: str, members: StoreTarg
 
 
 @click.command(
-    "del", epilog="Example: quorate meta del greeting    or: quorate meta del --prefix a/"
+    "del",
+    epilog=examples(
+        "quorate meta del greeting",
+        "quorate meta del --prefix a/",
+    ),
 )
 @click.argument("key", type=click.UNPROCESSED, required=False)
 @click.option(
@@ -119,8 +127,11 @@ def compact(revision: int, dry_run: bool, output: str, members: StoreTarget) -> 
 
 @click.command(
     "range",
-    epilog="Example: quorate meta range --prefix jobs/    or, from a to before c: "
-    "quorate meta range a c --keys-only",
+    epilog=examples(
+        "quorate meta range --prefix jobs/",
+        "# From a to before c:",
+        "quorate meta range a c --keys-only",
+    ),
 )
 @click.argument("start", type=click.UNPROCESSED, required=False)
 @click.argument("end", type=click.UNPROCESSED, required=False)

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.meta.connecting import ask, use
-from cli.input.values import Amount
+from cli.input.values import Amount, Int64
 from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.units import SECONDS
@@ -18,7 +18,7 @@ KEEP_ALIVES = 3
 """`lease keep-alive` renews a lease this many times within its time-to-live."""
 
 
-LEASE = click.IntRange(1, 2**63 - 1)
+LEASE = Int64(1)
 """A lease id. JSON output has ids as strings, because many programs round such large numbers."""
 
 

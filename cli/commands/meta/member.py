@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.commands.meta.connecting import ask
+from cli.input.help_texts import examples
 from cli.shared_options import (
     Address,
     AddressText,
@@ -60,8 +61,11 @@ def list_(output: str, members: StoreTarget) -> None:
 
 
 @member.command(
-    epilog="Example: quorate meta member add 10.0.0.4:7001    then, there: "
-    "quorate meta serve -d /var/lib/store -a 10.0.0.4:7001 -p 10.0.0.1:7001"
+    epilog=examples(
+        "quorate meta member add 10.0.0.4:7001",
+        "# Then, on that machine, with the store's QUORATE_META_SECRET:",
+        "quorate meta serve -d /var/lib/store -a 10.0.0.4:7001 -p 10.0.0.1:7001",
+    )
 )
 @address_argument
 @output_option

@@ -10,6 +10,7 @@ import click
 
 from cli.commands.meta.connecting import use
 from cli.commands.meta.keys import document, encoded
+from cli.input.help_texts import examples
 from cli.records.encodings import json_value
 from cli.shared_options import StoreTarget, members_options, output_option
 from cli.terminal.output import echo, emit_json
@@ -21,8 +22,11 @@ if TYPE_CHECKING:
 
 
 @click.command(
-    epilog="Example: quorate meta watch --prefix jobs/    or, to continue after the last "
-    "revision seen: quorate meta watch --prefix jobs/ --after 1042 -o json"
+    epilog=examples(
+        "quorate meta watch --prefix jobs/",
+        "# To continue after the last revision seen:",
+        "quorate meta watch --prefix jobs/ --after 1042 -o json",
+    )
 )
 @click.argument("key", type=click.UNPROCESSED, required=False)
 @click.option(

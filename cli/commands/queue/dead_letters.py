@@ -9,6 +9,7 @@ import click
 
 from cli.commands.decoding import decode_option, decoding_if
 from cli.input.completion import complete_topics
+from cli.input.help_texts import examples
 from cli.records.partition_reader import consume_partitions
 from cli.records.printing import RecordOutput
 from cli.records.ranges import RecordSelection
@@ -40,8 +41,11 @@ from partitions.protocol.records.unsent import Unsent
 
 @click.command(
     "dead-letters",
-    epilog="Example: quorate queue dead-letters thumbnails    or, once the reason is gone: "
-    "quorate queue dead-letters thumbnails --replay",
+    epilog=examples(
+        "quorate queue dead-letters thumbnails",
+        "# Once the cause is fixed:",
+        "quorate queue dead-letters thumbnails --replay",
+    ),
 )
 @click.argument("name", shell_complete=complete_topics)
 @click.option(

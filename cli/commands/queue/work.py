@@ -14,6 +14,7 @@ from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.starting import obstacle
 from cli.commands.queue.worker import QUIET_S, QueueWorker
 from cli.input.completion import complete_topics
+from cli.input.help_texts import examples
 from cli.shared_options import Target, target_options
 from cli.supervision.user_command import ProcessMarkers, on_ending_signals
 from cli.terminal.output import note
@@ -47,8 +48,11 @@ queue is empty, and repeats that at the same interval."""
 
 
 @click.command(
-    epilog="Example: quorate queue work thumbnails --parallel 4 -- ./resize.sh    or, until the "
-    "queue is empty: quorate queue work jobs -e -- ./print.sh"
+    epilog=examples(
+        "quorate queue work thumbnails --parallel 4 -- ./resize.sh",
+        "# Until the queue is empty:",
+        "quorate queue work jobs -e -- ./print.sh",
+    )
 )
 @click.argument("name", shell_complete=complete_topics)
 @click.argument(
