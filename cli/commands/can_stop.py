@@ -68,6 +68,8 @@ def can_stop(
         advice = "--wait waits until the reasons above are gone; see also `quorate cluster health`"
         if lasting and not ignore_unreplicated:
             advice = (
-                "those with too few replicas always need it; --ignore-unreplicated accepts that"
+                f"too few replicas are the cause for {lasting}: add replicas, or accept the outage "
+                "with --ignore-unreplicated"
             )
-        raise Failed(f"partitions and quorums that need broker {broker}: {needing}; {advice}")
+        what = "1 partition or quorum" if needing == 1 else f"{needing} partitions or quorums"
+        raise Failed(f"stopping broker {broker} could stop the writes to {what}; {advice}")

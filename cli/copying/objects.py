@@ -85,6 +85,8 @@ def open_objects(location: BackupLocation, *, creates: bool = False) -> Threaded
             for name in (layout.RECORDS, layout.FILES, layout.POINTS, layout.CYCLES):
                 with suppress(OSError):  # It may be absent, or on a file system without modes.
                     Path(url.path, name).chmod(0o700)
+        elif not os.path.lexists(url.path):
+            raise PreconditionFailed(f"no backup at {url.path}: the folder does not exist")
         return ThreadedObjects(Folder(url.path, is_private=True))
     except ObjectStoreError as error:
         raise PreconditionFailed(str(error)) from error

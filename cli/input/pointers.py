@@ -74,6 +74,8 @@ HABITS: Final[dict[str, Accepted | str]] = {
     "profile set": "quorate profile alter NAME",
     "profile print": "quorate profile describe NAME",
     "profile current": "quorate profile list",
+    "store": "quorate meta --help",
+    **{f"store {verb}": f"quorate meta {verb} KEY" for verb in ("get", "put", "del", "watch")},
     "redpanda": "quorate broker --help",
     "generate": "quorate monitoring --help",
     "-J": "--output json",

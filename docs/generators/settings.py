@@ -23,8 +23,8 @@ Services are ignored, and `KAFKA_*` are applied only by the [image](../operate/c
 In TOML `log.dirs = "/var/lib/quorate"` may also be written as `dirs` in a table `[log]`; a name
 that another name begins with needs quotes (`"max.connections" = 100`). Unknown names are refused.
 
-The file may also be Kafka's `server.properties`. Its settings without effect here are named in a
-warning, and those of security that cannot be honoured are refused; `config lint` shows both.
+The file may also be Kafka's `server.properties`. Settings without effect get a warning, and security
+settings that cannot be honoured are refused. `config lint` shows both.
 
 Durations, sizes and rates take [units](values.md) in the file, the environment, flags and quorate's
 commands: `7d`, `512MiB`, `10MB/s`. They are stored and shown as Kafka's numbers, and other Kafka
@@ -36,7 +36,7 @@ implemented, and [only their defaults are accepted](#not-available).
 
 `quorate config lint FILE` checks a file without a broker. It warns of
 [likely mistakes](troubleshooting.md#warnings-about-the-settings), and of values that do
-less here than in Kafka. Topics and dynamic settings can have such values from feature level 8 on.
+less here than in Kafka.
 
 Names and defaults are Kafka's unless a note says otherwise. *Dynamic* settings can change while
 brokers run, for one broker or for all, by `quorate config set` or any Kafka client
@@ -60,7 +60,8 @@ _NO_EFFECT = """\
 ## Accepted without effect
 
 Scripts, operators and tools that were written for Kafka set these. They are checked, stored and
-shown like any other, but have no effect.
+shown like any other, but have no effect. quorate's commands say so when you set, lint or list one,
+and a broker logs those of its file. The exit code does not change.
 """
 
 _UNAVAILABLE = """\

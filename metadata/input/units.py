@@ -42,6 +42,17 @@ ESCAPE: Final = re.compile(r"\\(?:x[0-9a-fA-F]{2}|u(?![dD][89a-fA-F])[0-9a-fA-F]
 _CONTROLS: Final = dict(zip("0abfnrtv\\", "\0\a\b\f\n\r\t\v\\", strict=True))
 
 
+class Unparsable(ValueError):
+    """A text is not `what` was expected, such as "a duration". `examples` has valid ones."""
+
+    def __init__(self, what: str, examples: str) -> None:
+        super().__init__(what, examples)
+        self.what, self.examples = what, examples
+
+    def __str__(self) -> str:
+        return f"{self.what} is like {self.examples}"
+
+
 def iso_duration_ms(text: str) -> int:
     """Parse an ISO 8601 duration of the form that Kafka accepts (PnDTnHnMnS) into milliseconds."""
     found = _ISO.fullmatch(text)
@@ -72,7 +83,7 @@ def duration_ms(text: str) -> Fraction:
     lengths = [_LENGTHS_MS.get(word.lower(), 0) for word in words]
     descending = lengths == sorted(set(lengths), reverse=True)
     if not parts or _PART.sub("", text) or not all(lengths) or not descending:
-        raise ValueError("the value cannot be parsed: a duration is like 500ms, 10s, 1h30m or 7d")
+        raise Unparsable("a duration", "500ms, 10s, 1h30m or 7d")
     each = [Fraction(number) * length for (number, _), length in zip(parts, lengths, strict=True)]
     return sum(each, Fraction(0))
 
@@ -81,7 +92,7 @@ def size_bytes(text: str) -> Fraction:
     """Parse a size into whole bytes. `1GB` and `1G` are 10^9; `1GiB` and `1Gi` are 2^30."""
     found = _SIZE.fullmatch(_trimmed(text))
     if found is None:
-        raise ValueError("the value cannot be parsed: a size is like 100kB, 512MiB or 1.5GB")
+        raise Unparsable("a size", "100kB, 512MiB or 1.5GB")
     number, prefix, binary, _ = found.groups()
     power = "kmgtp".index(prefix.lower()) + 1 if prefix else 0
     return Fraction(round(Fraction(number) * (1024 if binary else 1000) ** power))
@@ -95,7 +106,7 @@ def bytes_per_second(text: str) -> Fraction:
     try:
         return size_bytes(size)
     except ValueError:
-        raise ValueError("the value cannot be parsed: a rate is like 10MB/s or 512KiB/s") from None
+        raise Unparsable("a rate", "10MB/s or 512KiB/s") from None
 
 
 def _trimmed(text: str) -> str:

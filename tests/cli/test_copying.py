@@ -27,6 +27,12 @@ def test_a_backup_needs_the_parent_of_its_folder(tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+def test_a_missing_folder_is_no_backup(quorate, tmp_path):
+    result = quorate("backup", "list", str(tmp_path / "nothing"))
+    assert result.code == ExitCode.PRECONDITION
+    assert f"no backup at {tmp_path / 'nothing'}: the folder does not exist" in result.err
+
+
 @pytest.mark.parametrize(
     ("topics", "omitted", "code"),
     [

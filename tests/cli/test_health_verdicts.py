@@ -150,6 +150,7 @@ def test_hidden_topics_count_without_their_names(quorate, simulated):
         assert quorate("acl", "create", "alice", "--produce", name).code == 0
     refusal = quorate("broker", "can-stop", "3")
     assert refusal.code == 1 and "1 partition that you may not describe" in refusal.out
+    assert "stopping broker 3 could stop the writes to " in refusal.err
     simulated.brokers[3].kill()
     simulated.run(simulated.network().sleep(12))
     simulated.run(pending_operations.request(client, "decommission", 3))

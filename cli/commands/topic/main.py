@@ -13,6 +13,7 @@ from cli.commands.topic.restore import restore
 from cli.commands.topic.resume import resume
 from cli.input.completion import complete_assignments, complete_settings, complete_topics
 from cli.input.names import name_argument
+from cli.input.values import Int64
 from cli.shared_options import (
     Setting,
     Target,
@@ -98,7 +99,7 @@ def create(
     write needs a majority of the replicas, so a topic with two tolerates no failure.
     """
     from partitions.clients.tools.admin import topics, two_replicas
-    from partitions.clients.tools.admin.configs import TOPIC, plain_value
+    from partitions.clients.tools.admin.configs import TOPIC, plain_value, warn_of_effects
     from partitions.clients.tools.admin.connecting import failure, run
     from partitions.protocol.errors import ErrorCode
 
@@ -111,6 +112,8 @@ def create(
     created = [name for name in errors if errors[name] is None]
     if created:
         run(target, two_replicas.warn, created, sizes[1])
+    if created and config:
+        run(target, warn_of_effects, TOPIC, config)
     _report(output, errors, "creating", "created", harmless)
 
 
@@ -184,6 +187,7 @@ def describe(
     With --offsets, it exits with 1 if a leader does not report its offsets, which are then shown as
     `-`.
     """
+    from partitions.clients.tools.admin.configs import TOPIC, without_effect
     from partitions.clients.tools.admin.connecting import run
     from partitions.clients.tools.admin.tiering.states import rows_with_tiers
     from partitions.clients.tools.admin.topics import (
@@ -194,17 +198,18 @@ def describe(
         only_under_replicated,
     )
 
-    async def described(client: Client) -> list[PartitionRow]:
+    async def described(client: Client) -> tuple[list[PartitionRow], set[str]]:
         rows = await rows_with_tiers(client, names or None)
         if under_replicated:
             rows = await only_under_replicated(client, rows)
         await add_sizes(client, rows)
         await add_settings(client, rows)
         await add_retention(client, rows)
-        return rows
+        own = {name for row in rows for name in row["settings"] or ()}
+        return rows, await without_effect(client, TOPIC, own)
 
     failures: list[Failed] = []
-    rows = run(target, described)
+    rows, ignored = run(target, described)
     columns = {
         "topic": "TOPIC",
         "partition": "PARTITION",
@@ -219,6 +224,8 @@ def describe(
         emit_json(rows)
     else:
         _emit_tables(rows, columns)
+    if ignored:
+        note(f"quorate: stored, but without effect in quorate: {', '.join(sorted(ignored))}")
     for text in _delays_of_uploads(rows):
         note(f"quorate: {text}")
     if failures:
@@ -443,9 +450,7 @@ def add_partitions(
 @topic.command(epilog="Example: quorate topic trim orders --partition 0 --before 1500")
 @name_argument("name", "--topic", shell_complete=complete_topics)
 @partitions_option("A partition to trim.")
-@click.option(
-    "--before", type=click.IntRange(0, 2**63 - 1), help="Delete records below this offset."
-)
+@click.option("--before", type=Int64(0), help="Delete records below this offset.")
 @click.option("--everything", is_flag=True, help="Delete all current records.")
 @dry_run_option("Only show the first offsets that would be left.")
 @output_option

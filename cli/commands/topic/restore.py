@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.input.completion import complete_assignments
+from cli.input.help_texts import examples
 from cli.shared_options import Setting, Target, output_option, target_options, wait_option
 from cli.terminal.output import emit_rows, note
 from partitions.clients.tools.errors import Failed, Invalid
@@ -33,7 +34,12 @@ COLUMNS = {
 _TIME_MS_MAX = 253_402_300_799_000
 
 
-@click.command(epilog="Example: quorate topic restore --list    then: quorate topic restore orders")
+@click.command(
+    epilog=examples(
+        "quorate topic restore --list",
+        "quorate topic restore orders",
+    )
+)
 @click.argument("source", required=False)
 @click.option(
     "--list",
@@ -90,7 +96,7 @@ def restore(
     partitions are still being copied after --wait. The brokers then continue, and the same command
     waits again.
     """
-    from partitions.clients.tools.admin.configs import TOPIC, plain_value
+    from partitions.clients.tools.admin.configs import TOPIC, plain_value, warn_of_effects
     from partitions.clients.tools.admin.connecting import run
 
     if lists:
@@ -101,6 +107,8 @@ def restore(
         given = {key: plain_value(TOPIC, key, text) for key, text in configs}
         new = name, replication_factor or -1, given
         run(target, bring_back, source, *new, None if dry_run else wait_s, output)
+        if given:
+            run(target, warn_of_effects, TOPIC, given)
 
 
 async def show_list(client: Client, name: str | None, output: str) -> None:

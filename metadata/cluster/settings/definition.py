@@ -9,7 +9,7 @@ from typing import NamedTuple, Protocol
 
 from metadata.cluster.settings.addresses import Endpoint, VoterAddress
 from metadata.cluster.settings.errors import InvalidConfig
-from metadata.input.units import Unit, duration_ms, unit_of
+from metadata.input.units import Unit, Unparsable, duration_ms, unit_of
 
 ConfigValue = (
     bool
@@ -329,6 +329,8 @@ class ConfigDef:
     as Kafka does."""
     effect: bool = True
     """False if the broker does not read the setting: it has no effect, or is not implemented."""
+    why_no_effect: str = ""
+    """For a setting whose values are accepted and ignored, the reason."""
     hides_refused: bool = False
     """True if errors must not quote a refused value, because it may hold a secret, such as a
     password in a URL."""
@@ -390,8 +392,17 @@ class ConfigDef:
                 seconds, rest = divmod(int(duration_ms(text.removeprefix(BY_DURATION))), 1000)
                 return f"{BY_DURATION}PT{seconds}{f'.{rest:03}' if rest else ''}S"
         except ValueError as error:
-            raise self._refusal(text, name or self.name, error) from error
+            raise self._wrong_amount(text, name or self.name, error) from error
         return text
+
+    def _wrong_amount(self, text: str, name: str, error: ValueError) -> InvalidConfig:
+        given = f"{name} = {text[:80]!r}"
+        if not isinstance(error, Unparsable):
+            return InvalidConfig(name, f"{given}: {error}")
+        message = f"{given} is not {error.what}. Use {error.examples}"
+        if "retention" in self.name and isinstance(self.rule, Whole) and self.rule.low < 0:
+            message += ", or -1 for no limit"
+        return InvalidConfig(name, message)
 
     def parse(self, text: str, name: str = "") -> ConfigValue:
         """Parse a value. Raises InvalidConfig, naming the setting, the value and what is allowed.
@@ -409,13 +420,20 @@ class ConfigDef:
         except ValueError as error:
             raise self._refusal(text, name, error) from error
 
+    def warning(self, text: str, name: str = "") -> str:
+        """Return what to tell somebody who sets a valid value: that the setting has no effect, or
+        the value a lesser one. Return "" if the value works as in Kafka."""
+        if self.why_no_effect:
+            return f"{name or self.name} has no effect in quorate: {self.why_no_effect}".rstrip(".")
+        return self.lesser_effect(text, name)
+
     def lesser_effect(self, text: str, name: str = "") -> str:
         """Return a warning if an accepted value has less effect here than in Kafka, or else ""."""
         rule, name = self.rule, name or self.name
         if not isinstance(rule, Lenient) or rule.is_own(text.strip()):
             return ""
         if not self.effect:
-            return f"{name} has no effect{self.documentation.removeprefix('No effect')}".rstrip(".")
+            return self.warning(text, name)
         value = str(self.parse(text, name)).lower()
         reason = f": {rule.own.reason}" if isinstance(rule.own, Never) else ""
         return f"{name} = {text.strip()} counts as {value}{reason}"

@@ -220,7 +220,8 @@ def load_settings(
     for name, item in given.items():
         definition = broker_definition(name)
         is_told = file.is_kafkas and name not in above and not definition.effect
-        if not is_told and (sentence := definition.lesser_effect(item.text, name)):
+        is_true = name == "process.roles"  # The roles that are accepted are those of a broker.
+        if not (is_told or is_true) and (sentence := definition.warning(item.text, name)):
             warnings.append(sentence)
     return BrokerSettings(
         static=MappingProxyType({name: item.text for name, item in given.items()}),

@@ -70,7 +70,7 @@ def _plain(text: str) -> str:
 
 def without_effect(row: UnreadSetting, reason: str) -> ConfigDef:
     """The definition of a setting that is accepted, stored and shown, but has no effect."""
-    return _definition(row, _rule(row), f"No effect: {reason}")
+    return _definition(row, _rule(row), f"No effect: {reason}", reason)
 
 
 def unavailable(row: UnreadSetting, missing: str) -> ConfigDef:
@@ -85,10 +85,12 @@ def harmless(row: UnreadSetting, missing: str) -> ConfigDef:
     explains what is not implemented."""
     kafkas = _rule(row) if row.type in _WIDTHS or row.type in _PLAIN else _LONG_TEXT
     rule = Lenient(unavailable(row, missing).rule, kafkas, instead=row.default or "")
-    return _definition(row, rule, f"No effect: {missing}.")
+    return _definition(row, rule, f"No effect: {missing}.", missing)
 
 
-def _definition(row: UnreadSetting, rule: SettingParser, documentation: str) -> ConfigDef:
+def _definition(
+    row: UnreadSetting, rule: SettingParser, documentation: str, why_no_effect: str = ""
+) -> ConfigDef:
     return ConfigDef(
         row.name,
         Values(row.type, row.default, rule),
@@ -97,6 +99,7 @@ def _definition(row: UnreadSetting, rule: SettingParser, documentation: str) -> 
         dynamic=row.dynamic or row.broker is not None or row.scope is Scope.TOPIC,
         synonym=row.broker,
         effect=False,
+        why_no_effect=why_no_effect,
         side_effects=row.side_effects,
     )
 

@@ -142,7 +142,10 @@ def _problem(error: Exception, sock: socket.socket, tls: bool) -> str:
         return str(error)
     if isinstance(sock, TlsSocket):
         return "it has closed the connection: does it require a certificate? Its log says why"
-    return f"it has closed the connection: does it {'have' if tls else 'need'} TLS?"
+    return (
+        "it has closed the connection: is it a store's port, and not one for Kafka's clients? "
+        f"If so, does it {'have' if tls else 'need'} TLS?"
+    )
 
 
 class StoreConnections:

@@ -468,6 +468,8 @@ class SocketConnection(ClientConnection):
         at_once = closed and not self._has_responded
         if not self._network.doubts_settings or (isinstance(error, OSError) and not closed):
             return ClosedAtOnce(f"{found}; {WHY_CLOSED_AT_ONCE}") if at_once else error
+        if at_once:
+            found += "; check that this is a Kafka port, and not that of a key-value store"
         reason = f"{found}{security.why_closed()}"
         return self._refused(_wrong_settings(reason, is_closed_at_once=at_once))
 

@@ -1,8 +1,8 @@
 """Describes and changes settings of a running cluster."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import NamedTuple, TypedDict
+from typing import TYPE_CHECKING, NamedTuple, TypedDict
 
 from partitions.clients.kafka import ANY, Address, Client, ClientError, Destination, configs
 from partitions.clients.kafka.configs import AlterConfigOperation, ConfigOwnerType
@@ -12,6 +12,9 @@ from partitions.clients.tools.errors import Failed, NotFound
 from partitions.clients.tools.notices import note
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
+
+if TYPE_CHECKING:
+    from metadata.cluster.settings.definition import ConfigDef
 
 TOPIC, BROKER, GROUP = ConfigOwnerType.TOPIC, ConfigOwnerType.BROKER, ConfigOwnerType.GROUP
 
@@ -80,21 +83,56 @@ class SettingRow(SettingValue):
     documentation: str | None
 
 
-def plain_value(kind: ConfigOwnerType, name: str, text: str) -> str:
-    """Convert a value with a unit to the plain number that brokers accept. Unknown names and ranges
-    are left for the brokers to validate."""
+def _definition(kind: ConfigOwnerType, name: str) -> ConfigDef | None:
     from metadata.cluster.settings import table
     from metadata.cluster.settings.errors import InvalidConfig
 
     look_up = {TOPIC: table.topic_definition, GROUP: table.group_definition}
     try:
-        definition = look_up.get(kind, table.broker_definition)(name)
+        return look_up.get(kind, table.broker_definition)(name)
     except InvalidConfig:
-        return text
+        return None
+
+
+def plain_value(kind: ConfigOwnerType, name: str, text: str) -> str:
+    """Convert a value with a unit to the plain number that brokers accept. Unknown names and ranges
+    are left for the brokers to validate."""
+    from metadata.cluster.settings.errors import InvalidConfig
+
+    definition = _definition(kind, name)
     try:
-        return definition.plain(text, name)
+        return definition.plain(text, name) if definition else text
     except InvalidConfig as error:
         raise Failed(error.message) from error
+
+
+async def without_effect(client: Client, kind: ConfigOwnerType, names: Iterable[str]) -> set[str]:
+    """Return those of the settings that the cluster accepts, but ignores."""
+    found = {name for name in names if (each := _definition(kind, name)) and each.why_no_effect}
+    return found if found and await _is_quorate(client) else set()
+
+
+async def warn_of_effects(client: Client, kind: ConfigOwnerType, values: Mapping[str, str]) -> None:
+    """Warn of the values that the cluster has accepted, but that do less than in Kafka."""
+    from metadata.cluster.settings.errors import InvalidConfig
+
+    warnings = []
+    for name, text in values.items():
+        with suppress(InvalidConfig):  # Apache Kafka accepts more than quorate.
+            if (definition := _definition(kind, name)) and (said := definition.warning(text, name)):
+                warnings.append(said)
+    if warnings and await _is_quorate(client):
+        for warning in warnings:
+            note(f"quorate: warning: {warning}")
+
+
+async def _is_quorate(client: Client) -> bool:
+    """Return False for Apache Kafka, where all its settings work, and if no broker responds."""
+    try:
+        await client.version(ANY, wire.ApiKey.DESCRIBE_HEALTH)
+    except ClientError:
+        return False
+    return True
 
 
 async def describe(client: Client, owner: ConfigOwner) -> list[SettingRow]:

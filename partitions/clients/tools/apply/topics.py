@@ -200,6 +200,7 @@ class TopicComparison:
         async def create_and_warn() -> None:
             await create()
             await two_replicas.warn(client, [name], factor)
+            await configs.warn_of_effects(client, TOPIC, topic.config)
 
         if not topic.target:
             return ApplyStep(topic.location, rows, create_and_warn)
@@ -313,7 +314,13 @@ class TopicComparison:
         changes = [configs.SettingChange("set", row.setting or "", row.after) for row in rows]
         alter = partial(configs.alter, self._client, owner, changes)
         await alter(validate_only=True)
-        return [*staying, ApplyStep(wanted.location, rows, alter)]
+
+        async def alter_and_warn() -> None:
+            await alter()
+            changed = {each.name: values[each.name] for each in changes}
+            await configs.warn_of_effects(self._client, owner.kind, changed)
+
+        return [*staying, ApplyStep(wanted.location, rows, alter_and_warn)]
 
 
 def _staying(topic: DeclaredTopic, what: str, present: int, wanted: int, why: str) -> ApplyStep:

@@ -130,7 +130,7 @@ def test_topics_settings_that_are_refused(name: str, text: str, reason: str) -> 
         ("log.retention.bytes", "-2", -1, "counts as -1"),
         ("group.min.session.timeout.ms", "0", 1, "counts as 1"),
         ("log.cleaner.threads", "100", 64, "counts as 64"),
-        ("metric.reporters", "org.x.Reporter", None, "has no effect: Java classes cannot"),
+        ("metric.reporters", "org.x.Reporter", None, "no effect in quorate: Java classes"),
         ("sasl.oauthbearer.client.credentials.client.secret", "sesame", None, "has no effect"),
     ],
 )

@@ -95,11 +95,12 @@ def without(
     plan = evacuate(members, loads)
     for partition, nodes in sorted(there.replicas.items()):
         if broker in plan.get(partition, nodes):
+            if set(there.nodes) == {broker}:
+                raise Failed(f"broker {broker} is the only one: add a broker first")
             raise Failed(
-                f"{partition[0]}-{partition[1]} has a replica on every other broker that is "
-                "running, is not drained and has space: add a broker first, or reduce the "
-                "replicas with "
-                "`quorate topic reassign`"
+                f"no other broker can take the replica of {partition[0]}-{partition[1]}: each "
+                "already has one, or is down, drained or short of space. Add a broker first, or "
+                "reduce the replicas with `quorate topic reassign`"
             )
     return plan
 

@@ -47,5 +47,11 @@ def test_a_drained_broker_gets_nothing() -> None:
 
 
 def test_without_another_broker_nothing_is_moved() -> None:
-    with pytest.raises(Failed, match="t-1 has a replica on every other broker"):
+    with pytest.raises(Failed, match="no other broker can take the replica of t-1"):
         without(4, layout({0: (4,), 1: (1, 2, 3, 4)}))
+
+
+def test_the_only_broker_cannot_leave() -> None:
+    there = layout({0: (1,)})
+    with pytest.raises(Failed, match="broker 1 is the only one: add a broker first"):
+        without(1, there._replace(nodes={1: there.nodes[1]}))
