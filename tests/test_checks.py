@@ -439,8 +439,8 @@ def test_only_ci_fails_for_a_skip_that_is_not_listed(tmp_path, ci, totals):
 def test_ci_runs_a_case_of_each_test_that_the_guarantees_and_the_table_of_security_cite():
     docs = SCRIPTS.parent / "docs"
     page = (docs / "internals/verification.md").read_text()
-    headings = "Tests of the guarantees", "Security"
-    text = "".join(page.split(f"\n## {each}\n")[1].partition("\n## ")[0] for each in headings)
+    text = page.split("\n## Tests of the guarantees\n")[1].partition("\n## ")[0]
+    text += (docs / "reference/security-checklist.md").read_text()
     cited = sorted(set(re.findall(r"tests/[\w/]+(?:\.py)?", text)))
     command = [sys.executable, "-m", "pytest", "-q", "--collect-only", "-m", "guard or not soak"]
     collected = subprocess.check_output([*command, *cited], cwd=SCRIPTS.parent, text=True)

@@ -16,7 +16,7 @@ from tests.releases import INTERFACE, RELEASES, ROOT, interface, json_fields, re
 from tests.releases.removals import JSON_FIELD, disagreements
 from tests.releases.write_interface import shown
 
-ADVICE = 'Keep it, or list it under "Removed" in CHANGELOG.md: see docs/internals/contributing.md.'
+ADVICE = 'Keep it, or list it under "Removed" in CHANGELOG.md: see docs/internals/releases.md.'
 
 
 def recorded():

@@ -22,7 +22,7 @@ and a mutant's name to run one row.
 - Simulations have to detect the mutants in `jepsen.mutants` and `tests.raftlog.sim.mutants` too.
 - Stale copies and clones of a directory are faults of the scenario `operator`, but only while the
   other voters have all that the directory has promised:
-  [how far exactly](verification.md#an-operator).
+  [how far exactly](simulations.md#an-operator).
 
 This page is generated from `tests/scenarios/table.py` by `python -m tests.scenarios`.
 
