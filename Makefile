@@ -1,6 +1,6 @@
 # quorate: `make quorum` starts a three-broker cluster, `make test` gives a first verdict, `make help` lists the rest.
-# Needed beforehand: make, and Python 3.14 with venv. Everything else goes into .venv.
-# On Python 3.15, `make quorum` also needs a C compiler, and the checks cannot be installed.
+# Needed beforehand: make and Python 3.14+ with venv; on 3.15 also a C compiler, for lz4.
+# Everything else goes into .venv.
 
 # The tested version, if it is installed: tables of Protobuf records need it.
 TESTED := $(shell cat .python-version)
