@@ -110,10 +110,13 @@ def create(
     if len(errors) == 1 and (error := errors[names[0]]) and error.code not in harmless:
         raise failure(error, f"creating topic {names[0]!r}")
     created = [name for name in errors if errors[name] is None]
+
+    async def warn(client: Client) -> None:
+        await two_replicas.warn(client, created, sizes[1])
+        await warn_of_effects(client, TOPIC, config)
+
     if created:
-        run(target, two_replicas.warn, created, sizes[1])
-    if created and config:
-        run(target, warn_of_effects, TOPIC, config)
+        run(target, warn)
     _report(output, errors, "creating", "created", harmless)
 
 

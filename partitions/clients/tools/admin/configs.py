@@ -114,16 +114,20 @@ async def without_effect(client: Client, kind: ConfigOwnerType, names: Iterable[
 
 async def warn_of_effects(client: Client, kind: ConfigOwnerType, values: Mapping[str, str]) -> None:
     """Warn of the values that the cluster has accepted, but that do less than in Kafka."""
-    from metadata.cluster.settings.errors import InvalidConfig
-
-    warnings = []
-    for name, text in values.items():
-        with suppress(InvalidConfig):  # Apache Kafka accepts more than quorate.
-            if (definition := _definition(kind, name)) and (said := definition.warning(text, name)):
-                warnings.append(said)
+    warnings = [said for name, text in values.items() if (said := _warning(kind, name, text))]
     if warnings and await _is_quorate(client):
         for warning in warnings:
             note(f"quorate: warning: {warning}")
+
+
+def _warning(kind: ConfigOwnerType, name: str, text: str) -> str:
+    from metadata.cluster.settings.errors import InvalidConfig
+
+    definition = _definition(kind, name)
+    try:
+        return definition.warning(text, name) if definition else ""
+    except InvalidConfig:  # Apache Kafka accepts more than quorate.
+        return ""
 
 
 async def _is_quorate(client: Client) -> bool:
