@@ -180,7 +180,6 @@ class LazyGroup(click.Group):
             return None
         command = getattr(importlib.import_module(entry.module), entry.attribute)
         assert isinstance(command, click.Command)
-        keep_whole(command)
         return command
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -206,6 +205,8 @@ class LazyGroup(click.Group):
             if near:
                 ctx.fail(f"No such command '{wanted}'. Did you mean '{near[0]}'?")
         name, command, rest = super().resolve_command(ctx, args)
+        if command is not None and not ctx.resilient_parsing:
+            keep_whole(command, rest)
         return name, None if command is None else pointers.with_aliases(command), rest
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:

@@ -1,6 +1,7 @@
 """Keeps summaries and examples whole in `--help`, where click would shorten and wrap them."""
 
 import sys
+from collections.abc import Sequence
 
 import click
 
@@ -13,15 +14,16 @@ def examples(*lines: str) -> str:
     return "\n  ".join(["Examples:", *lines])
 
 
-def keep_whole(command: click.Command) -> None:
-    """Prepare the help of a command, and of the commands in it.
+def keep_whole(command: click.Command, words: Sequence[str] = ()) -> None:
+    """Prepare the help of a command, or of its subcommand that `words` begin with.
 
-    The summary is the whole first sentence. The epilog's first paragraph has the examples, which
-    can only be pasted if their lines are not broken.
+    A group lists the whole first sentence of each subcommand. An epilog's first paragraph has the
+    examples, which can only be pasted if their lines are not broken.
     """
-    command.short_help = command.get_short_help_str(sys.maxsize)
-    if command.epilog:
-        command.epilog = _UNWRAPPED + command.epilog.removeprefix(_UNWRAPPED)
-    if isinstance(command, click.Group):
+    if not isinstance(command, click.Group):
+        command.epilog = command.epilog and _UNWRAPPED + command.epilog.removeprefix(_UNWRAPPED)
+    elif words and words[0] in command.commands:
+        keep_whole(command.commands[words[0]], words[1:])
+    else:
         for inner in command.commands.values():
-            keep_whole(inner)
+            inner.short_help = inner.get_short_help_str(sys.maxsize)

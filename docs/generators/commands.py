@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import click
 
 from cli.exits import ExitCode
+from cli.input.help_texts import keep_whole
 from cli.main import COMMANDS, cli
 
 WIDTH = 100
@@ -182,6 +183,7 @@ def _context(path: tuple[str, ...]) -> click.Context:
         assert isinstance(context.command, click.Group)
         command = context.command.get_command(context, name)
         assert command is not None
+        keep_whole(command)
         context = click.Context(command, info_name=name, parent=context)
     # Not the terminal's width, nor what this machine's environment sets.
     context.terminal_width = context.max_content_width = WIDTH

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 import click
 import pytest
+from click.testing import CliRunner
 
 from cli.main import cli
 from tests.cli.commands import ALL
@@ -17,16 +18,22 @@ BY_WORDS = {tuple(each.name.split()): each.definition for each in SHOWN}
 
 
 def context_of(name: str) -> click.Context:
-    """The context of a command, on a narrow terminal."""
-    context = click.Context(cli, info_name="quorate", terminal_width=60)
+    context = click.Context(cli, info_name="quorate")
     for word in name.split():
         context = click.Context(context.command.get_command(context, word), context, word)
     return context
 
 
+def help_of(name: str) -> str:
+    """What a command's `--help` prints on a narrow terminal."""
+    result = CliRunner().invoke(cli, [*name.split(), "--help"], terminal_width=60, obj={})
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
 def example_lines(name: str) -> list[str]:
     """The lines of the help's examples, without the comments."""
-    _, examples = re.split(r"^  Examples?:", context_of(name).get_help(), flags=re.MULTILINE)
+    _, examples = re.split(r"^  Examples?:", help_of(name), flags=re.MULTILINE)
     lines = [line.strip() for line in examples.strip().partition("\n\n")[0].splitlines()]
     return [line for line in lines if not line.startswith("#")]
 
@@ -47,9 +54,8 @@ def calls(line: str) -> Iterator[list[str]]:
 
 @pytest.mark.parametrize("name", GROUPS)
 def test_no_summary_is_cut_off(name):
-    context = context_of(name)
-    listed = " ".join(context.get_help().partition("\nCommands:\n")[2].split())
-    for word, command in context.command.commands.items():
+    listed = " ".join(help_of(name).partition("\nCommands:\n")[2].split())
+    for word, command in context_of(name).command.commands.items():
         if not command.hidden:
             sentence = re.match(r".*?\.(?= |$)", " ".join(command.help.split()))[0]
             assert f"{word} {sentence}".replace(" ", "") in listed.replace(" ", "")
@@ -75,7 +81,7 @@ def test_the_shell_can_parse_the_examples():
 
 
 def test_no_option_prints_the_largest_number_of_64_bits():
-    assert [x.name for x in SHOWN if str(2**63 - 1) in context_of(x.name).get_help()] == []
+    assert [x.name for x in SHOWN if str(2**63 - 1) in help_of(x.name)] == []
 
 
 def test_an_offset_beyond_64_bits_is_still_refused():
