@@ -23,8 +23,8 @@ Services are ignored, and `KAFKA_*` are applied only by the [image](../operate/c
 In TOML `log.dirs = "/var/lib/quorate"` may also be written as `dirs` in a table `[log]`; a name
 that another name begins with needs quotes (`"max.connections" = 100`). Unknown names are refused.
 
-The file may also be Kafka's `server.properties`. Settings without effect get a warning, and security
-settings that cannot be honoured are refused. `config lint` shows both.
+The file may also be Kafka's `server.properties`. Settings without effect get a warning, and
+security settings that cannot be honoured are refused. `config lint` shows both.
 
 Durations, sizes and rates take [units](values.md) in the file, the environment, flags and quorate's
 commands: `7d`, `512MiB`, `10MB/s`. They are stored and shown as Kafka's numbers, and other Kafka
