@@ -89,8 +89,7 @@ TABLE = {
         Row("queue alter QUEUE", "DESCRIBE topic:QUEUE, ALTER_CONFIGS group:QUEUE"),
         Row(
             "queue delete QUEUE --topic QUEUE --topic dlq.QUEUE",
-            "DELETE topic:QUEUE, DELETE topic:dlq.QUEUE, "
-            "DELETE+DESCRIBE_CONFIGS+ALTER_CONFIGS group:QUEUE",
+            "DELETE topic:QUEUE, DELETE topic:dlq.QUEUE, DELETE+ALTER_CONFIGS group:QUEUE",
         ),
         Row(
             "queue list",

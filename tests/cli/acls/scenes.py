@@ -220,7 +220,7 @@ SCENES = {
         ],
     ),
     "queue delete QUEUE --topic QUEUE --topic dlq.QUEUE": Scene(
-        "+", [*QUEUE, dead_letter], "topic list", nodes=0
+        "+", [*QUEUE, dead_letter], "topic list", destroys=True, nodes=0
     ),
     "queue send QUEUE": Scene("+ message", QUEUE, nodes=0),
     "queue work QUEUE": Scene(

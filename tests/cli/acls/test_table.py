@@ -101,7 +101,7 @@ def attempt(quorate, quiet, monkeypatch, brokers, tmp_path):
             go = partial(site.serve, use=scene.serves) if scene.serves else site.command
             earlier = len(of_user.denials())
             result = go(line, as_user=as_user and of_user is site)
-            out = re.sub(scene.varies, "", result.out)
+            out = without_ages(re.sub(scene.varies, "", result.out))
             state = state_of(site, scene.check)
             return Outcome(result.code, out, state, result.err, set(of_user.denials()[earlier:]))
 
@@ -112,10 +112,16 @@ def state_of(site: Site, check: str) -> list[object]:
     fields = ("topic", "replicas", "settings", "first_offset", "next_offset")
     rows = json.loads(site.command("topic describe --offsets -o json").out)
     topics = [[row[key] for key in fields] for row in rows if not row["topic"].startswith("__")]
+    lines = ["group list", *filter(None, check.split(";"))]
     return [
         re.sub("[0-9a-f]{32}", "ID", str(topics)),
-        *(site.command(line).out for line in ["group list", *filter(None, check.split(";"))]),
+        *(without_ages(site.command(line).out) for line in lines),
     ]
+
+
+def without_ages(table: str) -> str:
+    """The age of a lag, and so the width of its column, depends on how long a run takes."""
+    return re.sub(" +", " ", re.sub(r"\b\d+ s\b", "AGE", table))
 
 
 def lesser(row: Row, acl: str):

@@ -260,7 +260,7 @@ async def preview_deletion(client: Client, names: Sequence[str]) -> dict[str, Cl
         if not code and permissions >= 0 and not permissions >> AclOperation.DELETE & 1:
             code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
         if code and code != ErrorCode.LEADER_NOT_AVAILABLE:
-            found[topic.name or ""] = ClientError.of(code)
+            found[topic.name or ""] = ClientError.of(code, api=wire.ApiKey.DELETE_TOPICS)
     return found | await _kept_for_registry(client, [n for n in found if found[n] is None])
 
 

@@ -71,6 +71,7 @@ async def plan(client: Client, name: str, named: Collection[str]) -> DeletionPla
     own = [*delay_topics, queue.dead_letter_topic, queue.topic]
     names = list(dict.fromkeys([each for each in own if each and each in present]))
     if foreign := sorted(set(named).difference(names)):
+        await require_not_hidden(client, foreign)
         raise Invalid(f"{foreign[0]} is no topic of the queue {name}")
 
     is_other_kind = group is not None and group.kind is not GroupProtocol.SHARE
