@@ -59,10 +59,13 @@ def _worst(health: Health) -> tuple[str, str, str]:
     them = "it" if len(down) == 1 else "them"
     if not health.is_quorate:
         return f"{who} down; {effect}.", f"Start {them} again, and check:", "quorate cluster status"
+    if health.returning.issuperset(down):
+        return f"{who} coming back; {effect}.", "", ""
     if any(view.closing.issuperset(down) for view in health.views):
         advice = f"Look at {'its log' if len(down) == 1 else 'their logs'}, and check:"
         return f"{who} down; {effect}.", advice, "quorate cluster status"
-    advice = f"Start {them} again, with {'its' if len(down) == 1 else 'their'} own settings:"
+    they_are, their = ("it is", "its") if len(down) == 1 else ("they are", "their")
+    advice = f"Unless {they_are} starting already, start {them} with {their} own settings:"
     return f"{who} down; {effect}.", advice, "quorate broker start --config broker.toml"
 
 

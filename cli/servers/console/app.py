@@ -1,6 +1,6 @@
 """The console's ASGI application authenticates a request, calls its view and renders the result."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from http import HTTPStatus
 from typing import Final
@@ -113,7 +113,7 @@ class Console:
         except LoginRefused as error:
             return self._to_login(request, str(error))
         except (ViewRefused, ClientError, Failed) as error:
-            status, text = _explained(error)
+            status, text = _explained(error, request.path_params.values())
             title = _TITLES.get(status, "That did not work")
             data = {"error": text, "status": status, "title": title}
             if isinstance(error, TokenUnusable):
@@ -144,8 +144,7 @@ class Console:
 
     def _keep(self, request: Request, session: BrowserSession, response: Response) -> None:
         # A session gets a cookie only after a login, or once a view has stored something in it.
-        is_login = session.token != self._site.token
-        if not session.cookie and (is_login or session.state):
+        if not session.cookie and (self._site.is_login(session) or session.state):
             self._site.sessions.keep(session)
             sign_on = self._site.sign_on if session.oidc else None
             is_tls = guards.is_https(request) or (sign_on is not None and sign_on.is_tls)
@@ -228,16 +227,19 @@ def _json(data: Data, status: int = 200) -> Response:
     return Response(as_json(data), status, media_type="application/json")
 
 
-def _explained(error: ViewRefused | ClientError | Failed) -> tuple[int, str]:
-    """Return the HTTP status and message for an error, without the advice meant for terminals."""
+def _explained(
+    error: ViewRefused | ClientError | Failed, names: Collection[str]
+) -> tuple[int, str]:
+    """Return the HTTP status and message for an error, without the advice meant for terminals.
+    `names` are those in the page's address."""
     if isinstance(error, ViewRefused):
         return error.status, str(error)
     failed = failure(error) if isinstance(error, ClientError) else error
     status = next((status for kind, status in _STATUSES if isinstance(failed, kind)), 400)
     cause = error if isinstance(error, ClientError) else error.__cause__
     if not isinstance(cause, ClientError):
-        return status, sentence(failed.reason)
+        return status, sentence(failed.reason, names)
     where = f" ({cause.address})" if cause.address and status == 503 else ""
     still = "; it may still be applied" if cause.unknown else ""
     status = 501 if cause.code is ErrorCode.UNSUPPORTED_VERSION else status
-    return status, sentence(f"{told(cause)}{where}{still}")
+    return status, sentence(f"{told(cause)}{where}{still}", names)

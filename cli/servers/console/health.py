@@ -27,6 +27,8 @@ Partition = wire.metadata.MetadataResponsePartition
 PATIENCE_S: Final = 0.5
 SLOW_S: Final = 1.5
 """After a broker has been silent for this long, pages report that they are waiting for it."""
+RETURNING_S: Final = 60.0
+"""A broker that was down may take this long to serve clients, once the controller hears it."""
 ADDRESSES_MAX: Final = 1000
 DOWN: Final = "down"
 """The console reports the cluster's health with this word when no broker responds. The other words,
@@ -47,6 +49,8 @@ class Health:
     permissions: frozenset[AclOperation]
     """What the user may do on the cluster resource."""
     slow: tuple[Address, ...] = ()
+    returning: frozenset[int] = frozenset()
+    """The brokers that have lately been down, and that the controller hears again."""
 
     @property
     def is_quorate(self) -> bool:
@@ -116,6 +120,8 @@ class HealthWatch:
     _permissions: frozenset[AclOperation] = frozenset()
     _changed: trio.Event = field(default_factory=trio.Event)
     _health: Health | None = None
+    _unheard_s: dict[int, float] = field(default_factory=dict)
+    """When each broker was last seen to be down, and not heard by the controller."""
 
     async def health(self, max_age_s: float = FRESH_S) -> Health:
         """Return the cluster's health, after querying again each broker whose last response is more
@@ -196,18 +202,27 @@ class HealthWatch:
     def _judge(self) -> Health:
         views, probes = self._views(), self._probes.items()
         errors = {at: p.answer for at, p in probes if isinstance(p.answer, ClientError)}
-        verdict, summary = DOWN, None
+        verdict, summary, now_s = DOWN, None, self.client.network.now_s()
+        heard = frozenset([node for view in views.values() for node in view.heard])
+        self._unheard_s = {n: s for n, s in self._unheard_s.items() if now_s < s + RETURNING_S}
+        returning = heard.intersection(self._unheard_s)
         if views:
             listed = {address for view in views.values() for address in view.brokers.values()}
             closed = {at for at, error in errors.items() if error.is_closed_at_once}
             closing = frozenset([n for n, at in self._addresses.items() if at in closed - listed])
-            views = {at: replace(view, closing=closing) for at, view in views.items()}
+            # If a returning broker counted as heard, its silence would be blamed on a firewall.
+            views = {
+                at: replace(view, closing=closing, heard=view.heard - returning)
+                for at, view in views.items()
+            }
             # Only errors of listed brokers count. An unlisted broker has either been removed, or
             # the summary already reports its id as missing.
             summary = health.summarize({**views, **{a: errors[a] for a in errors.keys() & listed}})
             verdict = health.verdict(summary)
             ids = {row["id"] for row in summary["brokers"]}
             self._addresses = {node: at for node, at in self._addresses.items() if node in ids}
+            down = [row["id"] for row in summary["brokers"] if row["reason"]]
+            self._unheard_s |= {n: now_s for n in down if n is not None and n not in heard}
         return Health(
             verdict,
             summary,
@@ -215,6 +230,7 @@ class HealthWatch:
             errors,
             dict(self._addresses),
             self._permissions,
+            returning=returning,
         )
 
 

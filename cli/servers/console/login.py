@@ -13,12 +13,12 @@ from cli.servers.console.principals import principal_of
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.sessions import BrowserSession, secret
 from cli.servers.console.site import Site
+from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import TOKENS, LoginRefused, WebUser
 from partitions.clients.kafka import ClientError
 
 routes = ConsoleRoutes()
-_OWN_PAGE = re.compile(r"/(?![/\\])[!-~]*")
 LINK_PATH: Final = "/login/link"
 ATTEMPT_COOKIE: Final = "quorate-oidc"
 """This cookie ties a login at the identity provider to the browser that began it."""
@@ -39,7 +39,7 @@ async def form(visit: Visit) -> Data:
         "required": logins.required or bool(logins.access_token),
         "has_link": bool(logins.access_token),
         "mechanism": logins.mechanism,
-        "takes_token": logins.mechanism == TOKENS or bool(logins.access_token),
+        "takes_token": _takes_token(visit),
         "has_ended": visit.flag("ended"),
     }
     if sign_on is None:
@@ -59,12 +59,24 @@ async def log_in(visit: Visit) -> Done:
     site = visit.site
     if not (site.logins.required or site.logins.access_token):
         raise ViewRefused("This cluster has no authentication.")
-    try:
-        user = await site.logins.log_in(visit.text("name"), visit.text("password"))
-    except LoginRefused as error:
-        raise ViewRefused(str(error), 403) from error
-    await _start_session(visit, user)
-    return Done("", _next_page(visit))
+    await _start_session(visit, await _user_of_form(visit))
+    return Done("", forms.next_page(visit))
+
+
+async def _user_of_form(visit: Visit) -> WebUser:
+    logins, password, reason = visit.site.logins, visit.text("password"), ""
+    for name in forms.pasted_names(visit, "name"):
+        try:
+            return await logins.log_in(name, password.strip() if _takes_token(visit) else password)
+        except LoginRefused as error:
+            reason = str(error)
+    if logins.access_token:
+        reason = "This token is wrong, or from an earlier start of the console."
+    raise ViewRefused(reason, 403)
+
+
+def _takes_token(visit: Visit) -> bool:
+    return visit.site.logins.mechanism == TOKENS or bool(visit.site.logins.access_token)
 
 
 @routes.raw(LINK_PATH, "login.html", is_public=True)
@@ -74,7 +86,7 @@ async def follow_link(visit: Visit) -> Response:
     if not site.logins.access_token:
         raise ViewRefused("There is no page at this address.", 404)
     try:
-        user = await site.logins.log_in("", visit.text("token"))
+        user = await site.logins.log_in("", visit.text("token").strip())
     except LoginRefused as error:
         refusal = ViewRefused("The token in this link is wrong, or from an earlier start.", 403)
         refusal.page = await form(visit)
@@ -89,7 +101,7 @@ async def begin_sign_on(visit: Visit) -> Response:
 
     A link leads here, because the policy `form-action 'self'` would block a form's redirect.
     """
-    sign_on, wanted = _sign_on(visit), _next_page(visit)
+    sign_on, wanted = _sign_on(visit), forms.next_page(visit)
     cookie = visit.cookies.get(ATTEMPT_COOKIE, "")
     if not re.fullmatch(r"[A-Za-z0-9_-]{43}", cookie):  # all tabs share one
         cookie = secret()
@@ -181,12 +193,7 @@ def _browser_session(visit: Visit) -> BrowserSession | None:
     """Return the session of the browser's earlier login, which public pages do not run in."""
     site = visit.site
     session = site.sessions.find(visit.session_cookie, site.now_s())
-    return session if session is not None and session.token != site.token else None
-
-
-def _next_page(visit: Visit) -> str:
-    wanted = visit.text("next")
-    return wanted if _OWN_PAGE.fullmatch(wanted) else "/"
+    return session if session is not None and site.is_login(session) else None
 
 
 def _sign_on(visit: Visit) -> SingleSignOn:

@@ -66,10 +66,11 @@ class Templates:
         path = "/" + path.lstrip("/\\")  # a link must not name another host
         asked = {name: visit.query.getlist(name) for name in visit.query}
         health, target = visit.known_health, visit.target
+        is_logged_in = visit.user.authenticator is not None or visit.site.is_login(visit.session)
         frame = {
             "path": path,
             "token": visit.session.token,
-            "user": None if visit.user.authenticator is None else visit.user.name or "token",
+            "user": visit.user.name or "token" if is_logged_in else None,
             "principal": visit.session.principal,
             "servers": target.servers,
             "status": None if health is None else advice.status(health, target.servers),

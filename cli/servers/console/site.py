@@ -54,6 +54,10 @@ class Site:
         """Create a session for the user, without storing it or giving it a cookie."""
         return BrowserSession(user, token or self.token, self.now_s(), self.now_s())
 
+    def is_login(self, session: BrowserSession) -> bool:
+        """Return whether a session has begun with a login, or with the link that has a token."""
+        return session.token != self.token
+
     def account(self, user: WebUser) -> ConsoleAccount:
         """Return the user's account, which is created if necessary, and mark it as used now."""
         if user not in self.accounts:

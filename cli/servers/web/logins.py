@@ -68,10 +68,27 @@ class WebUser:
         return limit_s + 2 * self.login_s
 
 
-def network(target: Target, security: Security | None = None) -> Network:
-    """Return a `Network` on trio's sockets, with `security` or else the target's TLS and SASL."""
+class UserPassword(Password):
+    """A web user's password, which is in no client setting that a refusal could point to."""
+
+    @property
+    def refusal(self) -> str:
+        return f"it does not accept the password of {self.user!r}"
+
+
+class UserToken(Bearer):
+    """A web user's token, which is in no client setting that a refusal could point to."""
+
+    refusal = "it does not accept the token: its log says why"
+
+
+def network(
+    target: Target, security: Security | None = None, client_id: str = connecting.CLIENT_ID
+) -> Network:
+    """Return a `Network` on trio's sockets, with `security` or else the target's TLS and SASL.
+    `client_id` applies unless the target's settings have one."""
     return TrioSockets(
-        dict(target.client_settings).get("client.id", connecting.CLIENT_ID),
+        dict(target.client_settings).get("client.id", client_id),
         connecting.security(target) if security is None else security,
         lookup_s=target.timeout_s,
         doubts_settings=True,
@@ -90,6 +107,7 @@ class Logins:
         network: Callable[[Security], Network] | None = None,
         *,
         access_token: str = "",
+        client_id: str = connecting.CLIENT_ID,
     ) -> None:
         """Prepare to authenticate web users against the cluster `target`.
 
@@ -100,7 +118,7 @@ class Logins:
         """
         self.target = target
         self.access_token = access_token
-        self._network = network or partial(_sockets, target)
+        self._network = network or partial(_sockets, target, client_id=client_id)
         settings = dict(target.client_settings)
         protocol = settings.get("security.protocol", "").lower()
         self.required = protocol.startswith("sasl_")
@@ -214,7 +232,7 @@ class Logins:
         if user is None or user.is_refused:
             is_token = mechanism == TOKENS
             authenticator = (
-                Bearer(lambda: secret, {}) if is_token else Password(mechanism, name, secret)
+                UserToken(lambda: secret, {}) if is_token else UserPassword(mechanism, name, secret)
             )
             user = self.new_user(name, authenticator)
             if not await self.is_accepted(user):

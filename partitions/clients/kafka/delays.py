@@ -78,6 +78,27 @@ async def cancel(client: Client, topic: str, partition: int, offsets: Sequence[i
     return cancelled
 
 
+async def cancelled(client: Client, topic: str, partition: int) -> set[int]:
+    """Return the offsets of a partition's cancelled records that are not due yet."""
+    return set((await _cancellations(client, topic, partition))[1])
+
+
+async def _cancellations(
+    client: Client, topic: str, partition: int
+) -> tuple[list[int], list[int], wire.describe_room_state.DescribeRoomStateResponse]:
+    """Return the due times and the offsets of the cancelled records, and the last response."""
+    times: list[int] = []
+    offsets: list[int] = []
+    request = wire.describe_room_state.DescribeRoomStateRequest(topic=topic, partition=partition)
+    while True:
+        page = await client.request(LeaderDestination(topic, partition), request)
+        times += page.cancelled_due_times
+        offsets += page.cancelled_offsets
+        if not page.has_more:
+            return times, offsets, page
+        request.after_due_time, request.after_offset = times[-1], offsets[-1]
+
+
 # --- records that the target has refused
 
 
@@ -207,16 +228,7 @@ async def _export(client: Client, topic: str, partition: int) -> bytes:
     passed, and may add refused records. So the delivery position is read after the cancellations
     and before the refused records, and the result misses neither.
     """
-    times: list[int] = []
-    offsets: list[int] = []
-    request = wire.describe_room_state.DescribeRoomStateRequest(topic=topic, partition=partition)
-    while True:
-        page = await client.request(LeaderDestination(topic, partition), request)
-        times += page.cancelled_due_times
-        offsets += page.cancelled_offsets
-        if not page.has_more:
-            break
-        request.after_due_time, request.after_offset = times[-1], offsets[-1]
+    times, offsets, page = await _cancellations(client, topic, partition)
     kept = await refused(client, topic, partition) if page.refused_count else []
     progress = [(each.horizon, each.due_time, each.offset) for each in page.progress]
     rows = [(each.offset, each.due_time, each.reason, each.stored_at) for each in kept]

@@ -1,5 +1,6 @@
 """Formats numbers, sizes and times for the output of commands and the console's pages."""
 
+from collections.abc import Container
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
@@ -48,10 +49,12 @@ def moment(ms: int | None) -> str:
     return f"{at:%Y-%m-%d %H:%M:%S} UTC"
 
 
-def sentence(text: str) -> str:
-    """Turn the message of a command or a broker into a sentence, with a capital and a full stop."""
+def sentence(text: str, names: Container[str] = ()) -> str:
+    """Turn the message of a command or a broker into a sentence, with a capital and a full stop.
+    A first word that is one of the `names` stays as it is."""
     first = text.partition(" ")[0]
-    text = text[0].upper() + text[1:] if first.isalpha() and first.islower() else text
+    if first.isalpha() and first.islower() and first not in names:
+        text = text[0].upper() + text[1:]
     return text if text.endswith((".", "?", "!")) else f"{text}."
 
 

@@ -16,9 +16,8 @@ from cli.servers.console.oidc.errors import ProviderUnavailable, SignOnFailed, U
 from cli.servers.console.oidc.logouts import LogoutHints
 from cli.servers.console.oidc.tokens import PAUSE_S, SessionTokens
 from cli.servers.console.routes import ViewRefused
-from cli.servers.web.logins import CHECKED_S, LoginRefused, Logins, WebUser
+from cli.servers.web.logins import CHECKED_S, LoginRefused, Logins, UserToken, WebUser
 from partitions.clients.kafka import ClientError
-from partitions.clients.kafka.security.authentication import Bearer
 from raftlog.host.threads import in_thread
 
 if TYPE_CHECKING:
@@ -139,7 +138,7 @@ class SingleSignOn:
         claims = await self._ask(validate)
         names = [claims.get(claim) for claim in NAME_CLAIMS]
         name = next((name for name in names if isinstance(name, str) and name), "")
-        user = self._logins.new_user(name, Bearer(tokens.access_token, {}))
+        user = self._logins.new_user(name, UserToken(tokens.access_token, {}))
         if not await self._logins.is_accepted(user):
             if response.access_claims is None:
                 raise SignOnFailed(_OPAQUE)

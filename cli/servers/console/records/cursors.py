@@ -18,6 +18,24 @@ _NAMED: Final = "~"
 _BYTES_MAX: Final = 8 * 1024 * 1024
 _Number = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 _Window = Annotated[int, msgspec.Meta(ge=1, le=2**62)]
+
+
+class DeletedOffsets(NamedTuple):
+    """The offsets of a partition that were deleted before a search had read them. They lie between
+    `first` and `last`, and may be fewer than all of those."""
+
+    first: _Number
+    last: _Number
+    size: _Number
+
+    def __str__(self) -> str:
+        if self.size == 1:
+            return f"offset {self.first:,}"
+        if self.size == self.last - self.first + 1:
+            return f"offsets {self.first:,} to {self.last:,}"
+        return f"{self.size:,} offsets between {self.first:,} and {self.last:,}"
+
+
 _DECODER: Final = msgspec.json.Decoder(
     tuple[
         int,
@@ -26,6 +44,8 @@ _DECODER: Final = msgspec.json.Decoder(
         Annotated[int, msgspec.Meta(ge=0, lt=10**13)],
         dict[int, tuple[_Number, _Number]],
         str,
+        _Number,
+        dict[int, DeletedOffsets],
     ]
 )
 
@@ -45,6 +65,21 @@ class Cursor(NamedTuple):
     """The range of all offsets that the search covers in each partition, read or not."""
     topic_id: str = ""
     """The offsets mean nothing in a later topic of the same name."""
+    found: int = 0
+    """The number of records that the search has returned so far."""
+    deleted: Mapping[int, DeletedOffsets] = {}
+
+
+def with_deleted(
+    earlier: Mapping[int, DeletedOffsets], more: Mapping[int, range]
+) -> dict[int, DeletedOffsets]:
+    """Add a range of deleted offsets for each partition. Deletions only move forward."""
+    found = dict(earlier)
+    for number, offsets in more.items():
+        if offsets:
+            first, _, size = found.get(number, (offsets.start, 0, 0))
+            found[number] = DeletedOffsets(first, offsets[-1], size + len(offsets))
+    return found
 
 
 def encode(cursor: Cursor, kept: dict[str, str]) -> str:

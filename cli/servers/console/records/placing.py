@@ -56,7 +56,7 @@ async def waiting(client: Client, delay_topics: Iterable[delays.DelayTopic], key
     found: set[int] = set()
 
     async def search(partition: tuple[str, int]) -> None:
-        if await delays.next_due(client, [partition], 1, key):
+        if await delays.next_due(client, [partition], 1, [key]):
             found.add(partition[1])
 
     is_complete = False

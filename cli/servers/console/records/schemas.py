@@ -1,6 +1,7 @@
 """Decode and encode keys and values with the schema registry, authenticated as the page's user."""
 
 import json
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -22,7 +23,11 @@ from partitions.clients.tools.admin.queues.dead_letters import topic_of
 from partitions.clients.tools.errors import Denied, Failed, NotFound
 from partitions.clients.tools.registry_client.client import RegistryClient
 from partitions.clients.tools.registry_client.connecting import RegistryAccess, registry_of
-from partitions.clients.tools.registry_client.encoding import EncodedField, RegistryEncoder
+from partitions.clients.tools.registry_client.encoding import (
+    DoesNotFit,
+    EncodedField,
+    RegistryEncoder,
+)
 from partitions.clients.tools.registry_client.serdes import (
     HEADERS,
     DecodedField,
@@ -36,6 +41,7 @@ from partitions.protocol.records import Record
 KEPT_S: Final = 60.0
 """A user's schemas are cached this long. Then they are fetched, and so authorized, again."""
 DECODED_BYTES_MAX: Final = 2 * 1024 * 1024
+_NUMBER: Final = re.compile(rb"-?[0-9][0-9.eE+-]*")
 _NAMES: Final = {"AVRO": "Avro", "PROTOBUF": "Protobuf", "JSON": "JSON Schema"}
 
 
@@ -70,7 +76,7 @@ async def by_schema(
         is_number = field == "key" and isinstance(error, UnknownSchema)  # Those start with 0.
         return BySchema(note=None if is_number else str(error))
     except Failed as error:
-        return BySchema(note=f"It may have schema {frame.schema}: {error.message.rstrip('.')}.")
+        return BySchema(note=f"It may have schema {frame.schema}: {error.reason.rstrip('.')}.")
 
 
 async def final_topic(visit: Visit, topic: str) -> str:
@@ -173,6 +179,14 @@ def header_of(found: FoundRecord, field: str) -> bytes | None:
     return headers.get(HEADERS[field].encode())
 
 
+class NotEncoded(ViewRefused):
+    """A key or value from a form cannot be encoded with its schema."""
+
+    def __init__(self, reason: str, status: int = 400) -> None:
+        super().__init__(f"Nothing was sent: {reason}", status)
+        self.reason = reason
+
+
 class FormField(NamedTuple):
     """A key or value from the form, as it is sent."""
 
@@ -203,13 +217,13 @@ async def encoded(
         is_plain = is_number or (frame is None and bool(given))
         if is_plain or (frame is None and not visit.target.registry.named):
             return None
-        raise ViewRefused(
-            f"Nothing was sent: the {field} may need a schema, and {error.reason.rstrip('.')}. To "
-            "send it as it is, choose Text.",
+        raise NotEncoded(
+            f"the {field} may need a schema, and {error.reason.rstrip('.')}. To take it as it is, "
+            "choose Text.",
             503,
         ) from None
     except ValueError as error:
-        raise ViewRefused(f"Nothing was sent: {error}") from None
+        raise NotEncoded(error.reason if isinstance(error, DoesNotFit) else str(error)) from None
     if found is None:
         return None
     as_type = f", as {found.type_name}" if found.type_name else ""
@@ -246,7 +260,28 @@ def _encoded(
         raise Failed("the registry returned no id for the schema of the topic's newest record")
     choice = "latest" if has_subject else f"id:{entry.id}"
     encoder = RegistryEncoder(client, topic, field, choice, None, warn)
-    text = _as_json(text)
+    encode = partial(_with_type, client, encoder, entry.type, topic, field, newest, type_name)
+    try:
+        return encode(_as_json(text))
+    except ValueError:
+        # Digits are a number in JSON, but the schema may want a string.
+        if _NUMBER.fullmatch(text):
+            with suppress(ValueError):
+                return encode(b'"%b"' % text)
+        raise
+
+
+def _with_type(
+    client: RegistryClient,
+    encoder: RegistryEncoder,
+    schema_type: str,
+    topic: str,
+    field: str,
+    newest: FramedField | None,
+    type_name: str,
+    text: bytes,
+) -> EncodedField:
+    """Encode JSON as the type `type_name`, or else as that of the `newest` record."""
     if type_name:
         found = encoder.encode(text, None, type_name)
         if found.type_name != type_name:
@@ -256,14 +291,14 @@ def _encoded(
     if newest is not None:
         with suppress(InvalidData, Denied):
             schema = RegistryDecoder(client).schema(topic, field, newest.schema)
-            if schema.schema_type == entry.type:
+            if schema.schema_type == schema_type:
                 recent_type = schema.type_name(newest.payload)
     try:
         return encoder.encode(text, None, recent_type)
     except ValueError:
         # The recent type is a guess, and the latest version may be meant. But a .proto file's first
         # message would be a worse guess.
-        if recent_type is None or entry.type == "PROTOBUF":
+        if recent_type is None or schema_type == "PROTOBUF":
             raise
     return encoder.encode(text)
 

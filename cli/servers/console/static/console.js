@@ -189,10 +189,17 @@ function toast(text) {
   toastTimer = setTimeout(() => (one("#toast").textContent = ""), Math.max(6000, 80 * text.length));
 }
 
+// The console has another token after a restart, and a login form cannot notice that by itself.
+async function renewToken(form) {
+  const page = await pageOf(await requestPage(form.getAttribute("action"), {}));
+  form.elements.token.value = one("[name=token]", page)?.value ?? "";
+}
+
 async function act(form, submitter) {
   // A field called "action" would hide the form's property.
   const address = submitter?.getAttribute("formaction") ?? form.getAttribute("action");
   try {
+    if (form.closest(".login")) await renewToken(form);
     return await post(address, new URLSearchParams(new FormData(form, submitter)));
   } catch ({ message, status }) {
     if (status === 401) return { error: `${message} Log in again in another tab, and reload this one.` };
@@ -231,11 +238,25 @@ addEventListener("pageshow", ({ persisted }) => persisted && openAgain());
 if (sessionStorage.getItem("toast")) toast(sessionStorage.getItem("toast"));
 sessionStorage.removeItem("toast");
 
+// A part of a dialog may link to a page that has the same part with its current numbers.
+async function showDialog(dialog) {
+  dialog.showModal();
+  const link = one("a[data-from]", dialog);
+  if (!link) return;
+  try {
+    const page = await pageOf(await requestPage(link.href, {}));
+    const fresh = page.getElementById(link.parentNode.id);
+    if (fresh) patch(link.parentNode, fresh);
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+  }
+}
+
 document.addEventListener("click", (event) => {
   const { target, detail } = event;
   // The second click of a double click may come after the response, or hit the dialog that the first has opened.
   if (detail > 1 && target.closest("form[method=post] button")) return event.preventDefault();
-  target.closest("[data-opens]")?.nextElementSibling.showModal();
+  if (target.closest("[data-opens]")) showDialog(target.closest("[data-opens]").nextElementSibling);
   target.closest("[data-closes]")?.closest("dialog").close();
 });
 

@@ -6,9 +6,11 @@ import { Failure, pageOf, requestPage } from "./requests.js";
 const LIVE_MS = 1000;
 const RETRY_MS = 2000;
 const LIVE_ROWS = 500;
+const NOTICES_MAX = 10;
 const COLOURED_MAX = 50000;
 const TOKEN = /("(?:[^"\\]|\\.)*"?)(\s*:)?|-?\d[\d.eE+-]*|true|false|null/g;
 const byId = (id, root = document) => root.getElementById(id);
+const lasting = (page) => [...page.querySelectorAll("#problems [data-stays]")];
 
 function colour(root) {
   for (const pre of root.querySelectorAll("pre.json")) {
@@ -98,9 +100,9 @@ function search(rows) {
     else rows.append(...found);
     for (; isLive && rows.rows.length > LIVE_ROWS; cut++) rows.lastElementChild.remove();
     // What an earlier step could not search is still missing from the result.
-    for (const notice of byId("problems").querySelectorAll("[data-stays]")) {
-      if (!byId("problems", page).querySelector("[data-stays]")) byId("problems", page).append(notice);
-    }
+    const fresh = lasting(page).map((notice) => notice.textContent);
+    const earlier = lasting(document).filter((notice) => !fresh.includes(notice.textContent));
+    byId("problems", page).append(...earlier.slice(0, NOTICES_MAX));
     for (const id of ["status", "problems", "more"]) byId(id).replaceWith(byId(id, page));
     // The links stay, so that no click gets lost.
     for (const link of byId("downloads").children) link.href = byId(link.id, page)?.href ?? link.href;

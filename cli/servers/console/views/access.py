@@ -148,11 +148,14 @@ async def add_acl(visit: Visit) -> Done:
         PatternType(_chosen(visit, "pattern")),
         visit.text("host").strip() or WILDCARD,
     )
+    exists = await forms.former(acls.listed(visit.client, AclFilter(*acl)))
     await acls.add(visit.client, [acl])
     text = f"The ACL for {acl.principal} is added."
+    if exists:
+        text = f"Nothing was changed: this ACL for {acl.principal} already exists."
     for warning in await ignored_groups(visit.client, [acl.principal]):
         text += f" {warning}."
-    return Done(text, url("/rules"))
+    return Done(text, forms.next_page(visit, "/rules"))
 
 
 @routes.action("/rules/delete", confirm="principal")
@@ -169,7 +172,7 @@ async def delete_acl(visit: Visit) -> Done:
     )
     if not await acls.remove(visit.client, acl.principal, [AclFilter(*acl)]):
         raise ViewRefused(f"{acl.principal} no longer has this ACL.", 404)
-    return Done(f"The ACL for {acl.principal} is deleted.", url("/rules"))
+    return Done(f"The ACL for {acl.principal} is deleted.", forms.next_page(visit, "/rules"))
 
 
 # --- quotas
@@ -198,18 +201,30 @@ def _entity(visit: Visit) -> quotas.QuotaOwner:
     return quotas.typed_owner(typed, f"the name {DEFAULT}")
 
 
+async def _alter(visit: Visit, name: str, limit: float | None) -> bool:
+    """Set or delete the quota of the form's entity. Return False if it already was so."""
+    entity = _entity(visit)
+    rows = await forms.former(quotas.describe(visit.client, entity))
+    await quotas.alter(visit.client, entity, {name: limit}, validate_only=False)
+    limits = {(x["user"], x["client_id"], x["ip"], x["quota"]): x["value"] for x in rows or ()}
+    return rows is None or limits.get((*entity, name)) != limit
+
+
 @routes.action("/quotas")
 async def set_quota(visit: Visit) -> Done:
     """Set one quota."""
     name = forms.choice(visit, "quota", quotas.UNITS)
     limit = quotas.parse(name, forms.required(visit, "limit", "a limit").strip())
-    await quotas.alter(visit.client, _entity(visit), {name: limit}, validate_only=False)
-    return Done(f"{name} is now {quotas.shown(name, limit)}.", url("/quotas"))
+    shown = quotas.shown(name, limit)
+    if not await _alter(visit, name, limit):
+        return Done(f"Nothing was changed: {name} already was {shown}.", url("/quotas"))
+    return Done(f"{name} is now {shown}.", url("/quotas"))
 
 
 @routes.action("/quotas/delete", confirm="quota")
 async def delete_quota(visit: Visit) -> Done:
     """Delete one quota, after which the next most specific quota applies."""
     name = forms.required(visit, "quota", "the quota")
-    await quotas.alter(visit.client, _entity(visit), {name: None}, validate_only=False)
+    if not await _alter(visit, name, None):
+        raise ViewRefused(f"Nothing was changed: this quota {name} does not exist.", 404)
     return Done(f"The quota {name} is deleted.", url("/quotas"))

@@ -137,6 +137,7 @@ def _move(
     problem: str | None,
 ) -> Data:
     pace = progress.pace(before if partition in before.left else None, now, [partition])
+    problem = problem or progress.falling_behind(before, now, partition)
     return {
         "topic": partition[0],
         "partition": partition[1],

@@ -17,10 +17,12 @@ from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import RecordField
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms
+from cli.servers.console.views.sending import SoughtKey, sought_key
 from cli.servers.console.views.topics import heading, id_of, partitions_of, require_same_topic
 from cli.servers.console.visit import Visit
 from partitions.clients.kafka import ClientError
 from partitions.clients.kafka.delays import cancel as cancel_offsets
+from partitions.clients.kafka.delays import cancelled
 from partitions.clients.tools.admin import delays, refused_records
 from partitions.clients.tools.registry_client.serdes import HEADERS
 from partitions.clients.tools.words import counted
@@ -32,6 +34,8 @@ KEY_SEARCH_S: Final = 20.0
 """A search for a key may have to read all waiting records, and gives up after this time."""
 KEY_AGE_S: Final = 10.0
 """Its result is cached this long."""
+KEY_ENCODED_S: Final = 60.0
+"""The encodings of a key are cached this long, since finding its schema reads records."""
 REFUSED_LISTED: Final = 50
 RETRIED_MAX: Final = 10_000
 """The form *Retry all* names each of its records, and at most this many."""
@@ -67,11 +71,12 @@ async def delayed(visit: Visit, topic: str) -> Data:
             {"delay_topic": delay_topic.name, "target": delay_topic.target, **totals[-1]}
         )
         keeping += [(delay_topic.name, row["partition"]) for row in rows if row["refused"]]
-    key, after = visit.text("key").encode() or None, _after(visit)
+    sought, after = await _sought(visit, found), _after(visit)
+    keys = frozenset(key for each in sought for key in each.keys.values()) or None
     records, may_read = await visit.shared(
-        ("waiting", key, after, *found),
-        partial(_next, visit, found, key, after),
-        KEY_AGE_S if key else FRESH_S,
+        ("waiting", keys, after, *found),
+        partial(_next, visit, found, keys, after),
+        KEY_AGE_S if keys else FRESH_S,
     )
     page = records[: paging.ROWS]
     refused = await visit.shared(("refused", *keeping), partial(_kept, visit, keeping, may_read))
@@ -82,11 +87,24 @@ async def delayed(visit: Visit, topic: str) -> Data:
         "missing": [gap] if (gap := (await _search(visit)).gap) else [],
         "totals": delays.totals(totals),
         "records": page,
+        "key_encodings": list(dict.fromkeys(name for each in sought for name in each.keys)),
+        "key_problem": next((each.problem for each in sought if each.problem), None),
         "next": _place(page[-1]) if len(records) > len(page) else None,
         "may_read": may_read,
         "refused": refused,
         "to_retry": await visit.shared(("to retry", *keeping), partial(_to_retry, visit, keeping)),
     }
+
+
+async def _sought(visit: Visit, found: list[delays.DelayTopic]) -> list[SoughtKey]:
+    """Encode the key of the search field for each delay topic, if there is a key."""
+    if not visit.text("key"):
+        return []
+    typed = ("key", *map(visit.text, ("key", "key_encoding", "key_type")))
+    return [
+        await visit.shared((*typed, x.name), partial(sought_key, visit, x.name), KEY_ENCODED_S)
+        for x in found
+    ]
 
 
 def _place(row: Data) -> str:
@@ -104,14 +122,14 @@ def _after(visit: Visit) -> delays.DuePlace | None:
 async def _next(
     visit: Visit,
     delay_topics: list[delays.DelayTopic],
-    key: bytes | None,
+    keys: frozenset[bytes] | None,
     after: delays.DuePlace | None,
 ) -> tuple[list[Data], bool]:
     """Return a page of waiting records and the one after it, and whether the user may read them."""
     partitions = delays.partitions_in(delay_topics)
     try:
-        with trio.fail_after(KEY_SEARCH_S if key else math.inf):
-            found = await delays.next_due(visit.client, partitions, paging.ROWS + 1, key, after)
+        with trio.fail_after(KEY_SEARCH_S if keys else math.inf):
+            found = await delays.next_due(visit.client, partitions, paging.ROWS + 1, keys, after)
     except trio.TooSlowError:
         text = "Too many records wait to search them here: use `quorate delay list --key`."
         raise ViewRefused(text, 504) from None
@@ -168,11 +186,15 @@ async def cancel(visit: Visit, topic: str) -> Done:
     `topic` only determines the page to which the browser is redirected afterwards.
     """
     delay_topic, partition, offset = await _named_record(visit)
+    earlier = await forms.former(cancelled(visit.client, delay_topic, partition))
     if not await cancel_offsets(visit.client, delay_topic, partition, [offset]):
         raise ViewRefused(
             f"It is too late: the record at offset {offset} is no longer waiting.", 409
         )
-    return Done("The record is cancelled, and never arrives.", url("/topics/{}/delayed", topic))
+    text = "The record is cancelled, and never arrives."
+    if offset in (earlier or ()):
+        text = "Nothing was changed: the record was already cancelled."
+    return Done(text, url("/topics/{}/delayed", topic))
 
 
 @routes.action("/topics/{topic}/delayed/retry")

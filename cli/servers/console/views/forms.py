@@ -1,7 +1,7 @@
 """Parsing of form fields and filtering of lists, for several of the console's pages."""
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, timedelta, timezone, tzinfo
 from typing import Any, Final
@@ -9,15 +9,28 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
+from cli.records.filters import CHARACTERS_MAX
 from cli.servers.console.paging import Paged
 from cli.servers.console.routes import Data, ViewRefused
 from cli.servers.console.visit import Visit
 from metadata.input.dates import moment_ms
 from metadata.input.units import duration_ms
+from partitions.clients.kafka import ClientError
+from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.security.typed_acls import typed_name
 
 OFFSET_MAX: Final = 2**63 - 1
 PARTITION_MAX: Final = 2**31 - 1
+_OWN_PAGE: Final = re.compile(r"/(?![/\\])[!-~]*")
+_CONDITION: Final = re.compile(
+    r"""
+    (?P<condition> [^=!<>~]++ [=!<>~]++ \s*+ (?: "[^"]*+" | '[^']*+' | [^"'] .*? ) )
+    ,? \s++ (?: (?P<joint> and | or | && | \|\| ) \s++ )?
+    (?= [^\s=!<>~"']++ \s*+ [=!<>~] )
+    """,
+    re.VERBOSE | re.IGNORECASE,
+)
+"""Matches a condition on a field, if another one follows it."""
 
 
 def searched[T](visit: Visit, rows: Iterable[T], text_of: Callable[[T], str]) -> list[T]:
@@ -63,6 +76,43 @@ def required(visit: Visit, name: str, what: str) -> str:
 def new_name(visit: Visit, field: str, of: str) -> str:
     """Return the name that a form gives to something new, without any spaces pasted around it."""
     return typed_name(visit.text(field), of)
+
+
+def pasted_names(visit: Visit, field: str) -> list[str]:
+    """Return the names to try for a login: without any spaces around it, and then as it was typed,
+    because Kafka's tools can create such a user."""
+    return list(dict.fromkeys([visit.text(field).strip(), visit.text(field)]))
+
+
+def next_page(visit: Visit, default: str = "/") -> str:
+    """Return the page in the field `next`, if that belongs to the console."""
+    wanted = visit.text("next")
+    return wanted if _OWN_PAGE.fullmatch(wanted) else default
+
+
+async def former[T](reading: Awaitable[T]) -> T | None:
+    """Read the state before a change, or return None if that fails.
+
+    The result only tells the user whether anything has changed. The change is made in any case,
+    because the broker that was asked may be behind.
+    """
+    with suppress(ClientError, Failed):
+        return await reading
+    return None
+
+
+def conditions(visit: Visit, name: str) -> list[str]:
+    """Return the conditions in all fields of this name. One field may have several, as in
+    `country=DE total>=499`. A value in quotes is never split."""
+    found = []
+    for text in map(str.strip, visit.texts(name)):
+        while len(text) <= CHARACTERS_MAX and (first := _CONDITION.match(text)):
+            if (first["joint"] or "").lower() in ("or", "||"):
+                raise ViewRefused("Field has no “or”: a record must meet all conditions.", 400)
+            found.append(first["condition"])
+            text = text[first.end() :]
+        found += [text] if text else []
+    return found
 
 
 def require_shown(visit: Visit, current: str, change: str) -> None:

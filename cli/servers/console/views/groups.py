@@ -8,10 +8,11 @@ import msgspec
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms, lags
 from cli.servers.console.visit import Visit
-from partitions.clients.kafka import TopicPartition
+from partitions.clients.kafka import TopicPartition, configs, results
 from partitions.clients.kafka.groups import descriptions
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
 from partitions.clients.kafka.groups.resets import Goal
+from partitions.clients.kafka.offsets import EARLIEST, list_offsets
 from partitions.clients.tools.admin import group_resets, groups
 from partitions.clients.tools.admin.group_rows import ResetRow
 from partitions.clients.tools.admin.share_counts import LOCKED, REDELIVERED
@@ -21,6 +22,9 @@ from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records.dead_letters import REPLAY_GROUP
 
 GOALS: Final = ("earliest", "latest", "time", "offset", "shift")
+SHARE_START: Final = "share.auto.offset.reset"
+SETTING_S: Final = 60.0
+"""A group's setting is cached this long, since brokers log each refusal."""
 _Move = tuple[str, int, int | None, int]
 """A topic, a partition, and a group's old and new offset there."""
 
@@ -46,13 +50,31 @@ async def listing(visit: Visit) -> Data:
 async def _described(visit: Visit, group: str) -> Data:
     async def describe() -> Data:
         try:
-            document = await groups.describe(visit.client, group, with_locks=False)
+            document = await groups.describe(
+                visit.client, group, with_locks=False, with_advice=False
+            )
         except groups.NoSuchGroup:
             raise ViewRefused(f"There is no group {group}.", 404) from None
         unread = [row["lag"] or 0 for row in document["offsets"] if row["offset"] is None]
-        return {**document, "uncommitted": sum(unread)}
+        is_shared = document["type"] == GroupProtocol.SHARE
+        anew = await forms.former(_start_anew(visit, document)) if is_shared else None
+        return {**document, "uncommitted": sum(unread), "start_anew": anew}
 
     return await visit.shared(("group", group), describe)
+
+
+async def _start_anew(visit: Visit, document: Data) -> Data | None:
+    """Return where a deleted share group would start again, and how many of the offsets that it
+    has finished are still stored. Return None if that is unknown."""
+    group, client = document["group"], visit.client
+    if document["lag"] is None or not document["offsets"]:
+        return None
+    ask = partial(configs.readable, client, configs.ConfigOwnerType.GROUP, [group], [SHARE_START])
+    entry = (await visit.shared(("start", group), ask, SETTING_S)).get(group, {}).get(SHARE_START)
+    ends = {TopicPartition(x["topic"], x["partition"]): x["end"] for x in document["offsets"]}
+    firsts = results(await list_offsets(client, dict.fromkeys(ends, EARLIEST)))
+    stored = sum((end or 0) - firsts[at].offset for at, end in ends.items())
+    return {"at": entry.value if entry else None, "finished": max(0, stored - document["lag"])}
 
 
 def _head(document: Data) -> Data:
@@ -122,6 +144,7 @@ async def preview(visit: Visit, group: str) -> Data:
         "group": head,
         "moves": visit.paged(rows, keys={"change": _change}),
         "fields": {"moves": msgspec.json.encode(list(map(_move, rows))).decode()},
+        "goal": {"kind": goal.kind, "value": goal.number},
         "local_times": forms.local_times(visit, "at") if goal.kind == "time" else {},
         "uncommitted": len(rows) - len(shifts),
         "again": -sum(each for each in shifts if each < 0),
@@ -157,7 +180,10 @@ async def reset(visit: Visit, group: str) -> Done:
             f"{first['topic']} {first['partition']}: {first['error']}.",
             409,
         )
-    return Done(f"The offsets of {group} are reset.", url("/groups/{}", group))
+    text = f"The offsets of {group} are reset."
+    if all(old == new for _, _, old, new in shown):
+        text = f"Nothing was changed: {group} already had these offsets."
+    return Done(text, url("/groups/{}", group))
 
 
 def _goal(visit: Visit) -> Goal:

@@ -29,6 +29,7 @@ from partitions.clients.tools.admin.queues.lookup import (
     gaps,
     hides_settings,
 )
+from partitions.clients.tools.admin.queues.progress import CountedRanges
 from partitions.clients.tools.admin.queues.readers import Readers, readers_of
 from partitions.clients.tools.admin.queues.replay import (
     Replay,
@@ -59,6 +60,10 @@ NUMBERS: Final = (
 COUNTED_BYTES: Final = 4 * 1024 * 1024
 """A queue's detail page reads up to this many bytes of its topic to count the messages exactly. The
 list of all queues estimates the counts from offsets instead."""
+COUNTED_S: Final = 300.0
+"""Messages that were counted are read again after this time, since compaction may remove some."""
+DEAD_LETTERS_S: Final = 60.0
+"""The newest dead letters are read again after this time, or when their offsets change."""
 READERS_S: Final = 30.0
 """Finding a topic's other readers takes the offsets of all groups, so they are cached."""
 READERS_WAIT_S: Final = 5.0
@@ -70,6 +75,8 @@ been replayed, which may be scattered between replayed ones."""
 routes = ConsoleRoutes()
 _stayed: Final = WeakKeyDictionary[WebUser, dict[str, list[Stayed]]]()
 """What each user's last replay could not send, by dead-letter topic."""
+_running: Final = WeakKeyDictionary[WebUser, dict[str, ReplayOutcome]]()
+"""The progress of each user's running replays, by dead-letter topic."""
 
 
 async def _queues(visit: Visit) -> dict[str, ShareQueue]:
@@ -83,7 +90,10 @@ async def _queue(visit: Visit, name: str) -> ShareQueue:
         topic, _, group = name.partition(":")
         await require_not_hidden(visit.client, [topic])
         if await hides_settings(visit.client, group or topic):
-            raise Denied(f"you lack the permission DESCRIBE_CONFIGS on the group {group or topic}")
+            raise Denied(
+                f"to tell whether the topic {topic} is a queue, you need the permission "
+                f"DESCRIBE_CONFIGS on a share group called {group or topic}"
+            )
         raise ViewRefused(f"There is no queue {name}.", 404)
     return queue
 
@@ -94,6 +104,7 @@ async def _stats(visit: Visit, queue: ShareQueue, counted_bytes: int) -> Data:
     `waiting` counts the unfinished messages that are neither acquired by a consumer nor in a retry
     backoff. Up to `counted_bytes` of the topic are read to count exactly.
     """
+    known = await _counted_ranges(visit, queue) if counted_bytes else None
     row = await visit.shared(
         ("queue", queue, counted_bytes),
         partial(
@@ -101,6 +112,7 @@ async def _stats(visit: Visit, queue: ShareQueue, counted_bytes: int) -> Data:
             *(visit.client, queue),
             delay_topics=await all_delay_topics(visit),
             counted_bytes=counted_bytes,
+            known=known,
         ),
     )
     locked = row["locked"]
@@ -113,6 +125,14 @@ async def _stats(visit: Visit, queue: ShareQueue, counted_bytes: int) -> Data:
     counted = {"locked": locked, "backoff": backoff, "waiting": free - (backoff or 0)}
     others = [each.name for each in await _sharing(visit, queue) if each != queue]
     return {**row} | counted | {"shares_dead_letters_with": others, "problem": None}
+
+
+async def _counted_ranges(visit: Visit, queue: ShareQueue) -> CountedRanges:
+    async def create() -> CountedRanges:
+        return {}
+
+    ids = [await id_of(visit, name) for name in (queue.topic, queue.dead_letter_topic) if name]
+    return await visit.shared(("counted", queue, *ids), create, COUNTED_S)
 
 
 async def _sharing(visit: Visit, queue: ShareQueue) -> list[ShareQueue]:
@@ -177,6 +197,16 @@ async def _dead_letters(
 ) -> tuple[list[Data], list[str]]:
     """Return the newest messages of a dead-letter topic that have not been replayed, and a list
     with the error message if a fetch failed."""
+    spans = [(at, *each.spans()) for at, each in known.items()]
+    key = ("dead letters", await id_of(visit, topic), *spans)
+    read = partial(_read_dead_letters, visit, topic, known)
+    rows, problems = await visit.shared(key, read, DEAD_LETTERS_S)
+    return await visit.shared((*key, "after a failure"), read) if problems else (rows, problems)
+
+
+async def _read_dead_letters(
+    visit: Visit, topic: str, known: dict[TopicPartition, Unsent]
+) -> tuple[list[Data], list[str]]:
     search = records.RecordSearch(visit, topic)
     await search.look("")
     for error in search.failures.values():
@@ -239,6 +269,7 @@ async def one(visit: Visit, queue: str) -> Data:
         others = await _other_readers(visit, found) if rows else []
     stayed = _stayed.get(visit.user, {}).get(found.dead_letter_topic or "", [])
     reasons = {(each.partition, each.offset): each.reason for each in stayed}
+    running = _running.get(visit.user, {}).get(found.dead_letter_topic or "")
     rows = [{**x, "stayed": reasons.pop((x["partition"], x["offset"]), None)} for x in rows]
     return {
         "queue": await _stats(visit, found, COUNTED_BYTES),
@@ -247,6 +278,7 @@ async def one(visit: Visit, queue: str) -> Data:
         "older_stayed": list(dict.fromkeys(reasons.values())),
         "dead_letters": ordered(rows, visit.text("sort")),
         "to_replay": to_replay,
+        "replayed": running.destinations.total() if running else None,
         "other_readers": others,
         "problems": problems,
         "lag": await visit.lag_plot(found.group, found.topic),
@@ -272,7 +304,12 @@ async def replay(visit: Visit, queue: str) -> Done:
     if visit.flag("accept_repeats"):  # It only covers the groups that the page has named.
         may_repeat = forms.carried(visit, "other_readers", list[str]) or None
     sending = Replay(visit.client, found, ends=ends, may_repeat=may_repeat, goes_on=has_time)
-    outcome = await sending.run()
+    running = _running.setdefault(visit.user, {})
+    running[topic] = sending.outcome
+    try:
+        outcome = await sending.run()
+    finally:
+        running.pop(topic, None)
     _stayed.setdefault(visit.user, {})[topic] = outcome.reasons
     sentences = list(outcome.sentences(named=3))
     if not outcome.is_complete:

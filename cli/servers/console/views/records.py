@@ -1,7 +1,7 @@
 """Views that search a topic, tail it live, show single records, and download records."""
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from functools import partial
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
@@ -22,7 +22,7 @@ from cli.servers.console.views.topics import heading, id_of, leader_of, partitio
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import WebUser
 from cli.terminal import exact_json
-from partitions.clients.kafka import Client, ClientError, TopicPartition, records
+from partitions.clients.kafka import Client, ClientError, TopicPartition, delays, records
 from partitions.clients.kafka.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
 from partitions.clients.kafka.ranges import TimeRange
 from partitions.clients.tools.admin.connecting import told
@@ -50,6 +50,9 @@ FEW_PARTITIONS: Final = 16
 oldest or newest timestamp, so that it can skip partitions that have nothing for the current
 page."""
 OFFSETS_AGE_S: Final = 1.0
+CANCELLED: Final = "cancelled"
+CANCELLED_S: Final = 10.0
+"""A partition's cancellations are cached this long, since there may be very many."""
 HEADERS_SHOWN: Final = 500
 HEADER_BYTES: Final = 1024
 """Each header is shown up to this size, or more if there are few: one may hold a stack trace."""
@@ -72,10 +75,10 @@ class RecordSearch:
         self.given = _given_cursor(visit)
         self.began_ms = self.given.began_ms if self.given else visit.client.network.wall_ms()
         self.decoder = schemas.TopicDecoder(topic)
-        self._fields = [text for text in visit.texts("field") if text.strip()]
+        self.conditions = forms.conditions(visit, "field")
         texts, regex = map(visit.text, FILTERS), visit.flag("regex")
         try:
-            wanted = RecordFilter(*texts, fields=self._fields, regex=regex, decode=self.decoder)
+            wanted = RecordFilter(*texts, fields=self.conditions, regex=regex, decode=self.decoder)
         except InvalidPattern as error:
             raise ViewRefused(str(error), 400) from None
         until = visit.text("until").strip()
@@ -145,7 +148,7 @@ class RecordSearch:
         """Return the range of offsets that the search still has to read in each partition.
 
         The ranges come from the query parameter `cursor`, if the search is being continued. Offsets
-        that retention has deleted in the meantime are left out.
+        that were deleted before the search reached them move to the result's `deleted`.
         """
         topic_id = await id_of(self.visit, self.topic)
         if self.given and self.given.topic_id != topic_id:
@@ -156,19 +159,29 @@ class RecordSearch:
         # step, and all other spans are clamped to the offsets that exist now.
         lows = await self._lows([number for number in self.ends if number in cursor.unknown])
         highs = await self._highs(list(lows))
-        spans = {number: ScanSpan(lows[number], high) for number, high in highs.items()}
-        total = cursor.total + sum(span.size for span in spans.values())
-        whole = {**cursor.whole, **{n: (span.low, span.high) for n, span in spans.items()}}
-        spans |= {n: span for n, span in cursor.spans.items() if n in self.failures}
+        new = {number: ScanSpan(lows[number], high) for number, high in highs.items()}
+        total = cursor.total + sum(span.size for span in new.values())
+        wanted = dict(new)
         for number in sorted(self.ends.keys() - cursor.unknown):
             span = cursor.spans.get(number)
             if self.start == "live":  # a partition that is new to it is read from its start
                 span = ScanSpan(min(span.low if span else 0, self.ends[number]), self._end(number))
             if span is not None:
-                low, high = max(span.low, self.firsts[number]), min(span.high, self._end(number))
-                spans[number] = ScanSpan(low, high, span.window)
-        unknown = cursor.unknown.intersection(self.failures)
-        return Cursor(total, spans, unknown, self.began_ms, whole, topic_id)
+                wanted[number] = span
+        gone = {n: range(x.low, min(x.high, self.firsts[n])) for n, x in wanted.items()}
+        spans = {
+            n: ScanSpan(x.low + len(gone[n]), min(x.high, self._end(n)), x.window)
+            for n, x in wanted.items()
+        }
+        return cursor._replace(
+            total=total,
+            spans=spans | {n: span for n, span in cursor.spans.items() if n in self.failures},
+            unknown=cursor.unknown.intersection(self.failures),
+            began_ms=self.began_ms,
+            whole={**cursor.whole, **{n: (spans[n].low, spans[n].high) for n in new}},
+            topic_id=topic_id,
+            deleted=cursors.with_deleted(cursor.deleted, gone),
+        )
 
     async def _lows(self, numbers: list[int]) -> dict[int, int]:
         at = self.visit.text("at").strip()
@@ -177,8 +190,9 @@ class RecordSearch:
         if (since_ms := self.wanted.times.since_ms) is not None:
             found = _offsets(await self._at(numbers, since_ms))
             return {number: offset for number, offset in found.items() if offset >= 0}
-        low = forms.whole(at, "The offset", 0, forms.OFFSET_MAX) if self.start == "offset" else 0
-        return {number: max(low, self.firsts[number]) for number in numbers}
+        if self.start == "offset":
+            return dict.fromkeys(numbers, forms.whole(at, "The offset", 0, forms.OFFSET_MAX))
+        return {number: self.firsts[number] for number in numbers}
 
     async def _highs(self, numbers: list[int]) -> dict[int, int]:
         """Return the offset at which the record search stops in each of the partitions `numbers`.
@@ -216,7 +230,7 @@ class RecordSearch:
         position fetch only once.
         """
         asked = [*map(self.visit.text, (*FILTERS, "regex", "aborted")), self.wanted.times]
-        key = ("step", self.topic, self.start, self.limit, *asked, *self._fields, *spans.items())
+        key = ("step", self.topic, self.start, self.limit, *asked, *self.conditions, *spans.items())
         return await self.visit.shared(key, partial(self._step, spans))
 
     async def _step(self, spans: Mapping[int, ScanSpan]) -> Step:
@@ -302,10 +316,12 @@ async def _listing(visit: Visit, topic: str) -> Data:
     if is_live:  # It covers what it has read so far.
         starts = search.firsts | {number: low for number, (low, _) in whole.items()}
         whole = {n: (starts[n], span.low) for n, span in spans.items() if n in starts}
-    kept, left = _cursors.setdefault(visit.user, {}), cursor._replace(spans=spans, whole=whole)
+    kept = _cursors.setdefault(visit.user, {})
+    left = cursor._replace(spans=spans, whole=whole, found=cursor.found + len(found))
+    skipped = _problems(scan.skipped)
     covered = {number: ScanSpan(*span) for number, span in whole.items()}
     to_download = left._replace(
-        spans=covered, unknown=frozenset() if is_live else unknown, whole={}
+        spans=covered, unknown=frozenset() if is_live else unknown, whole={}, deleted={}
     )
     return {
         "local_times": forms.local_times(visit, "until", *["at"] * (search.start == "time")),
@@ -313,15 +329,23 @@ async def _listing(visit: Visit, topic: str) -> Data:
         "start": search.start,
         "limit": search.limit,
         "is_filtered": search.wanted.is_filtered,
-        "records": [await shown(visit, topic, each, view, LISTED_CHARACTERS) for each in found],
+        "conditions": search.conditions,
+        "records": [
+            await shown(visit, topic, each, view, LISTED_CHARACTERS)
+            for each in await _with_cancellations(visit, topic, found)
+        ],
+        "found": left.found,
         "cursor": cursors.encode(left, kept) if spans or unknown or is_live else None,
         "offsets": total,
         "offsets_left": sum(span.size for span in spans.values()),
+        "offsets_deleted": sum(each.size for each in cursor.deleted.values()),
+        "deleted": [f"{each} of partition {n}" for n, each in sorted(cursor.deleted.items())],
         "offsets_passed_over": passed,
         "offsets_undecided": sum(end - search.stable[n] for n, end in search.ends.items()),
         "bytes_read": scan.bytes,
         "is_stalled": bool(failures) and all(n in failures for n in spans if spans[n].size),
-        "problems": _problems({n: told(e) for n, e in failures.items()} | scan.skipped),
+        "problems": _problems({n: told(e) for n, e in failures.items()}) + skipped,
+        "skipped": skipped,
         "undecoded": undecoded and f"{_UNDECODED}: {undecoded.reason.rstrip('.')}.",
     }
 
@@ -336,6 +360,23 @@ def _problems(reasons: Mapping[int, str]) -> list[str]:
         + (f" and {len(numbers) - 1:,} more" if len(numbers) > 1 else "")
         + f" are missing: {reason}."
         for reason, numbers in by_reason.items()
+    ]
+
+
+async def _with_cancellations(
+    visit: Visit, topic: str, found: list[FoundRecord]
+) -> list[FoundRecord]:
+    """Mark the cancelled records of a delay topic. Brokers know them until they are due."""
+    cancelled: set[tuple[int, int]] = set()
+    with suppress(ClientError):  # The records are worth showing without the marks.
+        if found and await schemas.final_topic(visit, topic) != topic:
+            for number in {each.partition for each in found}:
+                ask = partial(delays.cancelled, visit.client, topic, number)
+                offsets = await visit.shared(("cancelled", topic, number), ask, CANCELLED_S)
+                cancelled |= {(number, x.offset) for x in found if x.offset in offsets}
+    return [
+        each._replace(state=CANCELLED) if (each.partition, each.offset) in cancelled else each
+        for each in found
     ]
 
 
@@ -403,6 +444,7 @@ async def record(visit: Visit, topic: str, partition: str, offset: str) -> Data:
     """Show one record, with the header fields of its batch."""
     view = forms.choice(visit, "view", decoding.VIEWS)
     found = await _one(visit, topic, partition, offset)
+    (found,) = await _with_cancellations(visit, topic, [found])
     batch = found.batch
     return {
         "topic": topic,

@@ -1,7 +1,7 @@
 """Views that browse the schema registry, compare versions, and check and register new ones."""
 
 import difflib
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from functools import partial
 from http import HTTPStatus
 from textwrap import shorten
@@ -148,7 +148,10 @@ def _create(subject: str, new: SchemaEntry, client: RegistryClient) -> Done:
 async def register(visit: Visit, subject: str) -> Done:
     """Register a new version, with the type and the references of the subject's latest version."""
     text = _text(visit)
-    return await _ask(visit, lambda own: _register(subject, _successor(own, subject, text), own))
+    earlier = await forms.former(_ask(visit, lambda own: own.versions(subject))) or []
+    return await _ask(
+        visit, lambda own: _register(subject, _successor(own, subject, text), own, earlier)
+    )
 
 
 @routes.action("/schemas/{subject}/check", when_down=True)
@@ -165,8 +168,10 @@ async def set_level(visit: Visit, subject: str) -> Done:
     forms.required(visit, "level", "a level")
     level = forms.choice(visit, "level", LEVELS)
     await _ask(visit, partial(_versions, subject))  # A registry takes a level for any name.
+    earlier = await forms.former(_ask(visit, lambda client: client.level(subject)))
     await _ask(visit, lambda client: client.set_level(subject, level))
-    return Done(f"The compatibility of {subject} is now {level}.", url("/schemas/{}", subject))
+    state = "already was" if earlier == level else "is now"
+    return Done(f"The compatibility of {subject} {state} {level}.", url("/schemas/{}", subject))
 
 
 def _text(visit: Visit) -> str:
@@ -193,8 +198,11 @@ def _require_compatible(client: RegistryClient, subject: str, new: SchemaEntry) 
         raise ViewRefused(f"It is not compatible: {'; '.join(told) or 'no reason is given'}.", 409)
 
 
-def _register(subject: str, new: SchemaEntry, client: RegistryClient) -> Done:
-    """Register a schema. The registry rejects an incompatible one, and reuses an equal version."""
+def _register(
+    subject: str, new: SchemaEntry, client: RegistryClient, earlier: Container[int | None] = ()
+) -> Done:
+    """Register a schema. The registry rejects an incompatible one, and reuses an equal one among
+    the `earlier` versions."""
     try:
         number, found = client.register(subject, new, normalize=False)
     except RegistryRefused as error:
@@ -202,4 +210,6 @@ def _register(subject: str, new: SchemaEntry, client: RegistryClient) -> Done:
             _require_compatible(client, subject, new)  # Its reasons are easier to read.
         raise
     text = f"This is version {found} of {subject}, with id {number}."
+    if found in earlier:
+        text = f"Nothing was changed: version {found} of {subject} already has this schema."
     return Done(text, url("/schemas/{}", subject, version=found))

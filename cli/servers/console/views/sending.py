@@ -4,7 +4,8 @@ import base64
 import random
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final
+from contextlib import suppress
+from typing import Final, NamedTuple
 
 import trio
 from starlette.datastructures import QueryParams
@@ -54,14 +55,15 @@ async def send(visit: Visit, topic: str) -> Done:
     """Send one record. An empty key is null, and so is the value of a `tombstone`. A record with
     the header of a delay goes to the topic's delay topic."""
     await partitions_of(visit, topic)
+    if visit.flag("tombstone") and visit.text("value"):
+        text = "Nothing was sent: a tombstone has no value. Empty the value, or clear the checkbox."
+        raise ViewRefused(text, 400)
     headers = tuple((name, text.encode()) for name, text in forms.pairs(visit, "headers"))
     destination, of_delay = await _destination(visit, topic, headers)
     # A delay topic's records must be like its target's.
     model, may_ask = await follow(visit.client, topic)
     search = await _look(visit, model if model in await visit.topics() else topic)
-    recent = await search.scan(_spans(search), SearchCriteria(RecordFilter(), backward=True)).step(
-        RECENT, RECENT_S, {}
-    )
+    recent = await _recent(search)
     fields: dict[str, schemas.FormField] = {}
     if visit.text("key"):
         fields["key"] = await _encoded(visit, model, "key", recent)
@@ -93,7 +95,8 @@ async def send(visit: Visit, topic: str) -> Done:
         )
     one = Record(key=key, value=value, headers=headers)
     offset = await sending.send(visit.client, TopicPartition(destination, number), [one])
-    text = " ".join([f"The record is at offset {offset} of partition {number}.", *remarks])
+    what = "tombstone" if value is None else "record"
+    text = " ".join([f"The {what} is at offset {offset} of partition {number}.", *remarks])
     return Done(text, url("/topics/{}/delayed" if of_delay else "/topics/{}/records", topic))
 
 
@@ -149,6 +152,39 @@ def _spans(search: RecordSearch) -> dict[int, ScanSpan]:
     return {number: ScanSpan(search.firsts[number], end) for number, end in search.ends.items()}
 
 
+async def _recent(search: RecordSearch) -> list[FoundRecord]:
+    scan = search.scan(_spans(search), SearchCriteria(RecordFilter(), backward=True))
+    return await scan.step(RECENT, RECENT_S, {})
+
+
+class SoughtKey(NamedTuple):
+    """The keys that a typed text may stand for."""
+
+    keys: dict[str, bytes]
+    """By the name of the encoding."""
+    problem: str | None = None
+    """Why the topic's schema is not among the encodings."""
+
+
+async def sought_key(visit: Visit, topic: str) -> SoughtKey:
+    """Encode the field `key` for a search of `topic`, in each way that Produce could choose."""
+    text, encoding = visit.text("key"), forms.choice(visit, "key_encoding", (AUTO, *ENCODINGS))
+    if encoding != AUTO:
+        return SoughtKey({encoding: _plain("key", text, encoding)})
+    keys = {"text": ENCODINGS["text"](text)}
+    for name in ("int32", "int64") if _is_integer(text) else ():
+        with suppress(ValueError, OverflowError):
+            keys[name] = ENCODINGS[name](text)
+    search = RecordSearch(Visit(visit.site, visit.session, QueryParams()), topic)
+    await search.look("")
+    model, recent = await schemas.final_topic(visit, topic), await _recent(search)
+    try:
+        found = await schemas.encoded(visit, model, "key", keys["text"], recent)
+    except schemas.NotEncoded as error:
+        return SoughtKey(keys, error.reason)
+    return SoughtKey(keys | ({"JSON of its schema": found.data} if found else {}))
+
+
 async def _look(visit: Visit, topic: str) -> RecordSearch:
     """Return a `RecordSearch` that has the topic's current offsets, bypassing the cache.
 
@@ -169,14 +205,22 @@ async def _encoded(
     if encoding == AUTO:
         if found := await schemas.encoded(visit, topic, field, ENCODINGS["text"](text), recent):
             return found
-        encoding = _like(recent, field) if re.fullmatch(r"-?[0-9]+", text.strip()) else "text"
+        encoding = _like(recent, field) if _is_integer(text) else "text"
         remarks += [f"The {field} is an {encoding}, like the others."] * (encoding != "text")
     if visit.text(f"{field}_type").strip():
         raise ViewRefused(f"Nothing was sent: the {field}'s type needs Auto and a schema.", 400)
+    return schemas.FormField(_plain(field, text, encoding), remarks)
+
+
+def _plain(field: str, text: str, encoding: str) -> bytes:
     try:
-        return schemas.FormField(ENCODINGS[encoding](text), remarks)
+        return ENCODINGS[encoding](text)
     except (ValueError, OverflowError) as error:
         raise ViewRefused(f"The {field} is not {encoding}: {error}.", 400) from None
+
+
+def _is_integer(text: str) -> bool:
+    return bool(re.fullmatch(r"-?[0-9]+", text.strip()))
 
 
 def _like(recent: Sequence[FoundRecord], field: str) -> str:

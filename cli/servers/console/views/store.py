@@ -7,7 +7,7 @@ shared secret for the store, and the console has none. Keys are arbitrary bytes,
 
 import re
 from collections.abc import Awaitable, Callable, Hashable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -41,6 +41,8 @@ if TYPE_CHECKING:
 LISTENER: Final = "store.listener"
 PROTOCOLS: Final = "listener.security.protocol.map"
 TIMEOUT_S: Final = 5.0
+WATCH_S: Final = 1.0
+"""The page of a missing key searches the history this long for its deletion."""
 KEYS: Final = 50
 VERSIONS: Final = 20
 LOCK_KEYS: Final = 20_000
@@ -203,15 +205,19 @@ async def _page(visit: Visit, key: Hashable, work: Callable[[Store], Awaitable[D
 @routes.action("/store/login", changes=False)
 async def log_in(visit: Visit) -> Done:
     """Verify credentials against the store, and keep them until the browser session ends."""
-    login = Login(visit.text("user"), visit.text("password"), visit.text("secret"))
-    if bool(login.user) != bool(login.password):
+    users, password, reason = forms.pasted_names(visit, "user"), visit.text("password"), ""
+    if bool(users[0]) != bool(password):
         raise ViewRefused("Give both a user and a password, or neither.", 400)
-    try:
-        await _with_store(visit, login, lambda store: store.members())
-    except NoAccess as error:
-        raise ViewRefused(f"Not logged in: {str(error) or 'the store is off'}.", 403) from None
-    visit.state["store"] = login
-    return Done("You are logged in to the store.", url("/store"))
+    for user in users:
+        login = Login(user, password, visit.text("secret"))
+        try:
+            await _with_store(visit, login, lambda store: store.members())
+        except NoAccess as error:
+            reason = str(error) or "the store is off"
+        else:
+            visit.state["store"] = login
+            return Done("You are logged in to the store.", forms.next_page(visit, "/store"))
+    raise ViewRefused(f"Not logged in: {reason}.", 403)
 
 
 @routes.action("/store/logout", changes=False)
@@ -304,14 +310,33 @@ async def history(visit: Visit, key: str) -> Data:
             except errors.Compacted:
                 end = "compacted"
                 break
+            except errors.FutureRevision as error:
+                return {"versions": [], "end": "future", "older": None, "newest": error.revision}
             if found is not None:
                 row = _row(found, view, 8192 if rows else decoding.SHOWN_BYTES)
                 rows.append({**row, "revision": at})  # one at which it can be read
                 at = found.modified - 1
             end = "missing" if found is None else "created" if found.version == 1 else None
-        return {"versions": rows, "end": end, "older": None if end else at}
+        deleted = await _deletion(store, unspelled(key), at) if end == "missing" else None
+        return {"versions": rows, "end": end, "older": None if end else at, "deleted": deleted}
 
     return {"key": key, **await _page(visit, ("history", key, revision, view), read)}
+
+
+async def _deletion(store: Store, key: bytes, revision: int) -> int | None:
+    """Return the revision of a key's last deletion up to `revision`, where 0 is now.
+
+    Only a watch reports deletions, and it does not tell when it has reached the present.
+    """
+    status, found = await store.status(), None
+    with trio.move_on_after(WATCH_S), suppress(errors.Compacted):
+        async with store.watch(key, after=status.compacted) as events:
+            async for event in events:
+                if 0 < revision < event.revision:
+                    break
+                if event.value is None:
+                    found = event.revision
+    return found
 
 
 @routes.raw("/store/keys/{key}/value")

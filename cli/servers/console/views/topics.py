@@ -404,8 +404,14 @@ async def change(visit: Visit, topic: str) -> Done:
         value = plain_value(TOPIC, name, visit.text("value").strip())
         edit, outcome = SettingChange("set", name, value), f"is now {value or 'empty'}"
     await require_same_topic(visit, topic)
+    rows = await forms.former(configs.describe(visit.client, ConfigOwner(TOPIC, topic)))
     await configs.alter(visit.client, ConfigOwner(TOPIC, topic), [edit])
-    return Done(f"{name} {outcome}.", url("/topics/{}/settings", topic))
+    own = {row["name"]: row["value"] for row in rows or () if row["source"] == "topic"}
+    text = f"{name} {outcome}."
+    if rows is not None and own.get(name) == edit.value:
+        state = "had no value of its own" if edit.value is None else "already had this value"
+        text = f"Nothing was changed: {name} {state}."
+    return Done(text, url("/topics/{}/settings", topic))
 
 
 @routes.action("/topics/{topic}/partitions")

@@ -1,7 +1,7 @@
 """Finds and creates delay topics, and lists the records that wait in them until they are due."""
 
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final, NamedTuple, TypedDict
 
 from metadata.cluster.acls import AclOperation
@@ -378,17 +378,17 @@ async def next_due(
     client: Client,
     partitions: Iterable[tuple[str, int]],
     limit: int,
-    key: bytes | None = None,
+    keys: Collection[bytes] | None = None,
     after: DuePlace | None = None,
 ) -> list[DelayedRecord]:
     """Return the `limit` records that are due first in these partitions of delay topics. With
-    `key`, consider only the records that have this key, and with `after` the later ones."""
+    `keys`, consider only the records that have one of them, and with `after` the later ones."""
     found: list[DelayedRecord] = []
     lock = threading.Lock()
 
     def take(page: list[DelayedRecord]) -> bool:
         with lock:  # the partitions may be read in threads
-            found.extend(each for each in page if key is None or each.key == key)
+            found.extend(each for each in page if keys is None or each.key in keys)
             found[:] = sorted(found, key=lambda each: each[:4])[:limit]
             # Pages come in due order, so stop once a page reaches the last record that is kept.
             return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])
@@ -401,7 +401,7 @@ async def next_due(
             return due_ms, offset
         return due_ms if partition < own else due_ms - 1, _OFFSET_MAX
 
-    size = min(limit, delays.PAGE_RECORDS) if key is None else delays.PAGE_RECORDS
+    size = min(limit, delays.PAGE_RECORDS) if keys is None else delays.PAGE_RECORDS
     scans = {x: scan(client, *x, take, size, start_of(x)) for x in dict.fromkeys(partitions)}
     results(await client.gather(scans, at_once=_SCANS_AT_ONCE, until_error=True))
     return found

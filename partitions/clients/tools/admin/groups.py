@@ -85,23 +85,28 @@ async def lags(
     return found
 
 
-async def describe(client: Client, name: str, *, with_locks: bool = True) -> GroupDescription:
+async def describe(
+    client: Client, name: str, *, with_locks: bool = True, with_advice: bool = True
+) -> GroupDescription:
     """Describe a group of any type, with its members and offsets. Raises NoSuchGroup.
 
     With `with_locks`, the records that a share group's members have acquired are counted too. That
-    takes blocking HTTP requests for the brokers' metrics.
+    takes blocking HTTP requests for the brokers' metrics. With `with_advice`, the `failures` also
+    say what to do at a terminal.
     """
-    return required(await describe_all(client, [name], with_locks=with_locks))[name]
+    found = await describe_all(client, [name], with_locks=with_locks, with_advice=with_advice)
+    return required(found)[name]
 
 
 async def describe_all(
-    client: Client, names: Sequence[str], *, with_locks: bool = True
+    client: Client, names: Sequence[str], *, with_locks: bool = True, with_advice: bool = True
 ) -> dict[str, GroupDescription | Failed]:
     """Describe groups as `describe` does, with shared requests. Each has its own failure."""
     with waiting_for(f"describing {named(names)}", COORDINATOR):
         described = await descriptions.describe_all(client, names)
         groups = {name: x for name, x in described.items() if isinstance(x, DescribedGroup)}
-        documents = await _documents(client, groups, ShareCounts(client) if with_locks else None)
+        counts = ShareCounts(client) if with_locks else None
+        documents = await _documents(client, groups, counts, with_advice)
     found: dict[str, GroupDescription | Failed] = {}
     for name, group in described.items():
         result = documents[name] if isinstance(group, DescribedGroup) else group
@@ -128,7 +133,10 @@ def failure_of(error: ClientError, doing: str) -> Failed:
 
 
 async def _documents(
-    client: Client, groups: Mapping[str, DescribedGroup], counts: ShareCounts | None
+    client: Client,
+    groups: Mapping[str, DescribedGroup],
+    counts: ShareCounts | None,
+    with_advice: bool,
 ) -> dict[str, GroupDescription | ClientError]:
     streams = {name: group for name, group in groups.items() if group.streams is not None}
     kinds = {name: group.kind for name, group in groups.items() if name not in streams}
@@ -148,10 +156,15 @@ async def _documents(
         group = groups[name]
         if isinstance(found, ClientError):
             documents[name] = found
-        elif group.streams is not None:
-            documents[name] = _of_streams(group, group.streams, found, stalled[name], topics)
+            continue
+        document: GroupDescription
+        if group.streams is not None:
+            document = _of_streams(group, group.streams, found, stalled[name], topics)
         else:
-            documents[name] = await _of_others(group, found, stalled[name], counts)
+            document = await _of_others(group, found, stalled[name], counts)
+        if not with_advice:
+            document["failures"] = [offsets_failure(*x).reason for x in found.failures.items()]
+        documents[name] = document
     return documents
 
 

@@ -65,6 +65,14 @@ class _Choice(NamedTuple):
     type_name: str | None = None
 
 
+class DoesNotFit(ValueError):
+    """No schema can encode a key or value. `reason` lacks the advice about a command's options."""
+
+    def __init__(self, reason: str, advice: str) -> None:
+        super().__init__(reason + advice)
+        self.reason = reason
+
+
 class RegistryEncoder:
     """Encodes a topic's keys or values. It raises Failed if the registry fails."""
 
@@ -122,7 +130,7 @@ class RegistryEncoder:
             return schema.encode(text, name, self._warn)
         except (InvalidData, InvalidSchema) as error:
             cause = f"the {self._field} does not fit schema {entry.id}. {error}"
-            raise ValueError(cause + self._why_older(entry)) from None
+            raise DoesNotFit(cause, self._why_older(entry)) from None
 
     def _why_older(self, entry: SchemaEntry) -> str:
         """Explain why a line got `entry`, if that is not the latest version."""
@@ -169,10 +177,11 @@ class RegistryEncoder:
             return substitutes[0]
         known = brief(", ".join(self._default.schema.type_names())) or "no named type"
         option = f"--{self._field}-schema"
-        raise ValueError(
+        raise DoesNotFit(
             f"the {self._field} has the type {brief(name)}, which no usable version of "
-            f"{self._subject} has (the latest has {known}). Register its schema, or convert it "
-            f"with `quorate produce {shell_word(option)} SUBJECT:VERSION`"
+            f"{self._subject} has (the latest has {known}).",
+            " Register its schema, or convert it with "
+            f"`quorate produce {shell_word(option)} SUBJECT:VERSION`",
         )
 
     def _in_pinned_schema(self, name: str) -> _Choice:

@@ -11,8 +11,16 @@ from cli.servers.console.cache import FRESH_S
 from cli.servers.console.metrics import WATCHED_S
 from metadata.cluster.acls import AclOperation, AclResourceType
 from partitions.broker.ops.names import Pseudonyms
-from partitions.clients.kafka import ClientError, TopicPartition, configs, offsets, topics
+from partitions.clients.kafka import (
+    ClientError,
+    FailureStage,
+    TopicPartition,
+    configs,
+    offsets,
+    topics,
+)
 from partitions.clients.kafka.configs import ConfigOwnerType
+from partitions.testing.world import node_of
 from tests.cli.servers.console import kit
 from tests.cli.servers.console.kit import allow, produce
 
@@ -182,3 +190,25 @@ async def test_a_broker_that_closes_connections_is_not_to_be_started(console, mo
     status = (await console.data("/"))["status"]
     assert "disk hangs" in status["reasons"][0] and "limit of connections" in status["reasons"][0]
     assert status["command"].startswith("quorate cluster status")
+
+
+async def test_a_broker_that_comes_back_gets_no_advice(console, monkeypatch) -> None:
+    async def view(watch, address, probe):
+        if node_of(address.host) == victim.node:
+            raise ClientError("connection refused", FailureStage.UNREACHABLE, address=address)
+        return await original(watch, address, probe)
+
+    victim = next(x for x in console.cluster.running() if x is not console.cluster.controller())
+    await console.data("/status")
+    victim.kill()
+    await console.wait(3)
+    assert "start it" in (await console.data("/status"))["status"]["advice"]
+    original = health.HealthWatch._view
+    monkeypatch.setattr(health.HealthWatch, "_view", view)
+    victim.start()
+    await console.wait(10)
+    status = (await console.data("/status"))["status"]
+    assert "is coming back" in status["sentence"] and not status["advice"]
+    assert "firewall" not in str(status)
+    await console.wait(health.RETURNING_S)
+    assert "firewall" in str((await console.data("/status"))["status"])

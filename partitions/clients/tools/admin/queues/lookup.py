@@ -272,15 +272,16 @@ async def gaps(
         # A queue that no worker has read yet has no group, only that group's settings.
         names = {each for each in topics if not each.startswith(("_", PREFIX, DELAY_PREFIX))}
         names -= {each.topic for each in found}
-        names |= {each.group for each in listed if each.type == GroupProtocol.SHARE}
+        shared = {each.group for each in listed if each.type == GroupProtocol.SHARE}
+        names |= shared
         kind = configs.ConfigOwnerType.GROUP
         for some in slices(sorted(names), _SETTINGS_AT_ONCE):
             names -= (await configs.readable(client, kind, some, [DEAD_LETTER_SETTING])).keys()
-        if names:
-            texts.append(
-                "there may be more queues: you lack the permission DESCRIBE_CONFIGS on the groups "
-                + shortened(sorted(names), 0, "group")
-            )
+        lacks = "there may be more queues: you lack the permission DESCRIBE_CONFIGS on"
+        if groups := sorted(names & shared):
+            texts.append(f"{lacks} the groups {shortened(groups, 0, 'group')}")
+        if unread := sorted(names - shared):
+            texts.append(f"{lacks} groups named like the topics {shortened(unread, 0, 'topic')}")
     beside = {name for x in found for name in (x.configured_topic, DELAY_PREFIX + x.topic) if name}
     if denied := await hidden(client, beside.difference(topics or ())):
         texts.append(

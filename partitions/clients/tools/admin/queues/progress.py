@@ -30,6 +30,7 @@ BYTES_MAX = 16 * 1024 * 1024
 """By default, a `RecordCounter` fetches about this many bytes of batches in total. After that it
 counts every offset as one record, without reading it."""
 FETCH_BYTES = 1024 * 1024
+KNOWN_MAX = 10_000
 
 
 class Offsets(NamedTuple):
@@ -111,6 +112,18 @@ async def backlogs(
     return results(await client.gather(asked, until_error=True))
 
 
+class CountedRange(NamedTuple):
+    """What was read of a range of offsets: its records up to `stop`, and the bytes that it took."""
+
+    stop: int
+    records: int = 0
+    size: int = 0
+
+
+type CountedRanges = dict[tuple[TopicPartition, int, bool], CountedRange]
+"""By partition, first offset, and whether aborted records were left out."""
+
+
 class RecordCounter:
     """Counts the records in ranges of offsets, by fetching the batches and reading their headers.
 
@@ -126,9 +139,15 @@ class RecordCounter:
         committed: bool = False,
         bytes_max: int | None = None,
         fetch_bytes: int = FETCH_BYTES,
+        known: CountedRanges | None = None,
     ) -> None:
         """Create a record counter that stops fetching after `bytes_max` bytes, or BYTES_MAX for
-        None. With `committed`, records of aborted transactions are not counted."""
+        None. With `committed`, records of aborted transactions are not counted.
+
+        Counters that share `known` continue each other's ranges. What is known counts towards the
+        limit of bytes, so counting the same offsets again and again soon fetches nothing.
+        """
+        self._known = {} if known is None else known
         self._client = client
         self._committed = committed
         self._fetch_bytes = fetch_bytes
@@ -141,19 +160,30 @@ class RecordCounter:
         Every offset that cannot be fetched counts as a record, so a result may be too high, but
         never too low.
         """
-        counts, unread = dict.fromkeys(ranges, 0), dict(ranges)
-        wanted = [partition for partition, offsets in ranges.items() if offsets]
+        if len(self._known) > KNOWN_MAX:
+            self._known.clear()
+        read = {partition: self._recall(partition, each) for partition, each in ranges.items()}
+        self._left -= sum(each.size for each in read.values())
+
+        def unread(partition: TopicPartition) -> range:
+            return range(read[partition].stop, ranges[partition].stop)
+
+        wanted = [partition for partition in ranges if unread(partition)]
         has_advanced = True
         while wanted and has_advanced and self._left > 0:
-            parts = await self._fetch({partition: unread[partition].start for partition in wanted})
+            parts = await self._fetch({partition: read[partition].stop for partition in wanted})
             has_advanced = False
             for partition, part in parts.items():
-                count, rest = _counted(part, unread[partition])
-                has_advanced |= rest != unread[partition]
-                counts[partition] += count
-                unread[partition] = rest
-            wanted = [each for each in wanted if each in parts and unread[each]]
-        return {partition: count + len(unread[partition]) for partition, count in counts.items()}
+                earlier = read[partition]
+                read[partition] = _counted(part, earlier, ranges[partition].stop)
+                has_advanced |= read[partition].stop != earlier.stop
+                self._known[partition, ranges[partition].start, self._committed] = read[partition]
+            wanted = [each for each in wanted if each in parts and unread(each)]
+        return {at: each.records + len(unread(at)) for at, each in read.items()}
+
+    def _recall(self, partition: TopicPartition, offsets: range) -> CountedRange:
+        known = self._known.get((partition, offsets.start, self._committed))
+        return known if known and known.stop <= offsets.stop else CountedRange(offsets.start)
 
     async def _fetch(
         self, offsets: Mapping[TopicPartition, int]
@@ -188,16 +218,16 @@ class RecordCounter:
         return self._readable[topic]
 
 
-def _counted(part: wire.fetch.PartitionData, offsets: range) -> tuple[int, range]:
-    """Count the fetched records that have these offsets. Also return the offsets after them."""
-    count, at, end = 0, offsets.start, offsets.stop
+def _counted(part: wire.fetch.PartitionData, earlier: CountedRange, end: int) -> CountedRange:
+    """Extend a counted range by the fetched records before the offset `end`."""
+    at, count, size = earlier
     for header, batch, shown in batches_in(part):
         if header.base_offset >= end:
-            return count, range(0)
+            return CountedRange(end, count, size)
         if shown:
             count += _records_in(header, batch, at, end)
-        at = header.next_offset
-    return count, range(at, end)
+        at, size = header.next_offset, size + header.size
+    return CountedRange(min(at, end), count, size)
 
 
 def _records_in(header: BatchHeader, batch: memoryview, first: int, end: int) -> int:

@@ -23,6 +23,7 @@ from partitions.clients.tools.admin.queues.lookup import (
 )
 from partitions.clients.tools.admin.queues.progress import (
     FETCH_BYTES,
+    CountedRanges,
     RecordCounter,
     backlogs,
     offsets,
@@ -166,16 +167,18 @@ async def stats(
     *,
     delay_topics: Sequence[delays.DelayTopic] = (),
     counted_bytes: int | None = None,
+    known: CountedRanges | None = None,
 ) -> QueueStats:
     """Count the messages of a queue (a topic that a share group reads) by state.
 
     Done messages were accepted or dead-lettered; expired ones were deleted before either happened.
     `delay_topics` lists the cluster's delay topics, which hold records until they are due.
-    `counted_bytes` overrides how many bytes are fetched to count messages. The brokers' metrics are
-    not read, so locked messages and those in backoff are unknown if there may be any.
+    `counted_bytes` overrides how many bytes are fetched to count messages, and `known` saves
+    fetching them again in a later call. The brokers' metrics are not read, so locked messages and
+    those in backoff are unknown if there may be any.
     """
     group = await _group(client, queue.group)
-    new_counter = partial(RecordCounter, client, bytes_max=counted_bytes)
+    new_counter = partial(RecordCounter, client, bytes_max=counted_bytes, known=known)
     return (await _row(client, queue, group, delay_topics, new_counter)).stats
 
 

@@ -20,7 +20,12 @@ from partitions.clients.tools.admin import log_dirs, quorum
 from partitions.clients.tools.admin.cluster_description import brokers, describe, metadata
 from partitions.clients.tools.admin.configs import no_broker
 from partitions.clients.tools.admin.connecting import doing
-from partitions.clients.tools.admin.reassignments.progress import ProgressNotes, pace, sample
+from partitions.clients.tools.admin.reassignments.progress import (
+    ProgressNotes,
+    falling_behind,
+    pace,
+    sample,
+)
 from partitions.clients.tools.errors import ClusterUnavailable, Failed
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
@@ -273,7 +278,7 @@ async def list_moving(
             "bytes_left": paces[partition].bytes_left,
             "bytes_per_s": paces[partition].bytes_per_s,
             "seconds_left": paces[partition].seconds_left,
-            "problem": problems.get(partition) or None,
+            "problem": problems.get(partition) or falling_behind(before, now, partition),
         }
         for partition in shown
     ]

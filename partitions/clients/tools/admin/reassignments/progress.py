@@ -86,6 +86,17 @@ def pace(
     return Pace(left, round(came / took_s), seconds)
 
 
+def falling_behind(before: MoveSample, now: MoveSample, partition: TopicAndPartition) -> str | None:
+    """Return a reason if a partition has grown by more than its new replicas have copied."""
+    if partition not in before.left or partition not in now.left:
+        return None
+    # A broker that does not respond counts as having copied nothing.
+    is_measured = now.copied[partition] >= before.copied[partition]
+    if is_measured and now.left[partition] > before.left[partition]:
+        return "records are written faster than they are copied; raise any throttle, or write less"
+    return None
+
+
 async def leaders(client: Client) -> dict[TopicAndPartition, int]:
     """Return the id of each partition's leader, or -1 if it has none."""
     return {

@@ -4,6 +4,7 @@ from partitions.clients.tools.admin.reassignments.progress import (
     MoveSample,
     Pace,
     compare,
+    falling_behind,
     in_words,
     pace,
 )
@@ -38,3 +39,11 @@ def test_without_progress_there_is_no_time() -> None:
 def test_a_partition_that_arrived_counts() -> None:
     before, now = at(0, b1=100, b3=0, b4=0), MoveSample(2, {}, {})
     assert pace(before, now, [ONE, TWO]) == Pace(0, 100, 0)
+
+
+def test_a_move_that_is_slower_than_the_writes_has_a_reason() -> None:
+    before = at(0, b1=1000, b3=100, b4=100)
+    assert "written faster" in falling_behind(before, at(1, b1=1500, b3=200, b4=200), ONE)
+    assert falling_behind(before, at(1, b1=1050, b3=200, b4=200), ONE) is None
+    assert falling_behind(before, at(1, b1=1000, b4=100), ONE) is None, "broker 3 is silent"
+    assert falling_behind(before, MoveSample(1, {}, {}), ONE) is None
