@@ -30,7 +30,7 @@ pytestmark = [
     pytest.mark.skipif(shutil.which("nginx") is None, reason="nginx is not installed"),
 ]
 
-PAGE = Path(__file__).parents[4] / "docs/use/console.md"
+PAGE = Path(__file__).parents[4] / "docs/use/console-team.md"
 OPEN = "dialog[open]"
 FIRST = {"type": "record", "name": "Payment", "doc": MARKUP}
 FIRST["fields"] = [{"name": "id", "type": "long"}, {"name": "to", "type": "string"}]
