@@ -104,6 +104,14 @@ def test_schemas(site):
     machine = site.machine(DESK)
     with reading("use/schemas.md", machine) as page:
         page.start("quorate dev --registry")
+    masked = machine.run("""
+        set -o pipefail  # The recipe of use/copying.md, for records with a schema.
+        quorate topic create orders-clean
+        quorate consume orders --until-end --decode -o json | jq -c '.value.item = "***"' |
+            quorate produce orders-clean --input json --value-schema orders-value
+        quorate consume orders-clean --until-end --decode
+    """)
+    assert '{"item": "***", "price": "4.50"' in masked
 
 
 def test_apply(site):
@@ -120,7 +128,9 @@ def test_consumer_lag_and_offsets(desk):
     desk.run("quorate topic create orders; seq 100 | quorate produce orders")
     desk.run("quorate consume orders --group billing --count 60")
     assert "40" in follow(block_of("use/groups.md", "group list"), desk).split()
-    for text in ("reset-offsets billing", "--export", "group delete"):
+    follow(block_of("use/groups.md", "billing.csv"), desk)
+    assert "40" in desk.run("quorate group describe invoices").split()
+    for text in ("--to-earliest", "offsets.csv", "group delete"):
         follow(block_of("use/groups.md", text), desk)
     assert "orders,0,0" in desk.run("cat offsets.csv")
     assert "billing" not in desk.run("quorate group list")
