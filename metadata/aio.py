@@ -23,7 +23,7 @@ from operator import methodcaller
 from typing import Any, Concatenate, Final, Unpack, cast
 
 from metadata.store.errors import Closed, LeaseLost, StoreError
-from metadata.store.host import client, on_failure
+from metadata.store.host import client, namespaces, on_failure
 from metadata.store.host import store as on_trio
 from metadata.store.host.blocks import async_block, async_holding_block
 from metadata.store.host.futures import SignalSafeFuture
@@ -155,10 +155,10 @@ async def _wait_until_open(thread: StoreThread) -> None:
 
 def _call[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], Awaitable[T]],
-) -> Callable[Concatenate[Store, P], Coroutine[Any, Any, T]]:
+) -> Callable[Concatenate[Namespace, P], Coroutine[Any, Any, T]]:
     @wraps(method)
-    async def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
-        work = self.thread.call(method, *arguments, **options)
+    async def call(self: Namespace, /, *arguments: P.args, **options: P.kwargs) -> T:
+        work = self.thread.call(self._target, method, *arguments, **options)
         try:
             return await _shielded(work)
         finally:
@@ -169,11 +169,11 @@ def _call[**P, T](
 
 def _in_caller[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], T],
-) -> Callable[Concatenate[Store, P], T]:
+) -> Callable[Concatenate[Namespace, P], T]:
     """Wrap a method that only awaits other methods of its store, and so can run on asyncio."""
 
     @wraps(method)
-    def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
+    def call(self: Namespace, /, *arguments: P.args, **options: P.kwargs) -> T:
         return method(cast(on_trio.Store, self), *arguments, **options)
 
     return call
@@ -262,13 +262,13 @@ async def _inside(
 
 
 def _block[**P, T](
-    method: Callable[Concatenate[on_trio.Store, P], AbstractAsyncContextManager[T]],
-) -> Callable[Concatenate[Store, P], AbstractAsyncContextManager[T]]:
+    method: Callable[Concatenate[namespaces.Namespace, P], AbstractAsyncContextManager[T]],
+) -> Callable[Concatenate[Namespace, P], AbstractAsyncContextManager[T]]:
     @asynccontextmanager
     async def hold(
-        self: Store, statement: Statement, /, *arguments: P.args, **options: P.kwargs
+        self: Namespace, statement: Statement, /, *arguments: P.args, **options: P.kwargs
     ) -> AsyncIterator[T]:
-        wanted = method(self.thread.store, *arguments, **options)
+        wanted = method(self._target, *arguments, **options)
         cancellation = _Cancellation(statement)
         holding = HeldBlock(self.thread, wanted, cancellation.request, statement)
         async with _inside(holding, cancellation.withdraw) as held:
@@ -277,7 +277,7 @@ def _block[**P, T](
 
     @wraps(method)
     def make(
-        self: Store, /, *arguments: P.args, **options: P.kwargs
+        self: Namespace, /, *arguments: P.args, **options: P.kwargs
     ) -> AbstractAsyncContextManager[T]:
         return async_holding_block(
             method.__name__, lambda statement: hold(self, statement, *arguments, **options)
@@ -286,32 +286,60 @@ def _block[**P, T](
     return make
 
 
-class Store:
+class Namespace:
+    """The calls on keys, leases and locks of `quorate.store.Namespace`, for asyncio."""
+
+    def __init__(self, thread: StoreThread, target: namespaces.Namespace) -> None:
+        self.thread = thread
+        self._target = target
+
+    def namespace(self, prefix: Key) -> Namespace:
+        """Return an object whose calls stay below `prefix`. See `quorate.store.Store.namespace`."""
+        return Namespace(self.thread, self._target.namespace(prefix))
+
+    get = _call(namespaces.Namespace.get)
+    range = _call(namespaces.Namespace.range)
+    count = _call(namespaces.Namespace.count)
+    put = _call(namespaces.Namespace.put)
+    delete = _call(namespaces.Namespace.delete)
+    txn = _call(namespaces.Namespace.txn)
+    pages = _in_caller(namespaces.Namespace.pages)
+    update = _in_caller(namespaces.Namespace.update)
+    _pause = _call(namespaces.Namespace._pause)
+    leader = _call(namespaces.Namespace.leader)
+    grant = _call(namespaces.Namespace.grant)
+    revoke = _call(namespaces.Namespace.revoke)
+    keep_alive = _call(namespaces.Namespace.keep_alive)
+    leases = _call(namespaces.Namespace.leases)
+    lease = _block(namespaces.Namespace.lease)
+    lock = _block(namespaces.Namespace.lock)
+    elect = _block(namespaces.Namespace.elect)
+    view = _block(namespaces.Namespace.view)
+    observe = _block(namespaces.Namespace.observe)
+
+    @async_block
+    @asynccontextmanager
+    async def watch(
+        self, key: Key | None = None, **wanted: Unpack[WatchOptions]
+    ) -> AsyncIterator[Events]:
+        """Watch a key or a range for changes. See `quorate.store.Store.watch`."""
+        following = EventReader(self.thread, self._target.watch(key, **wanted))
+        async with _inside(following.holding):
+            yield Events(following)
+
+
+class Store(Namespace):
     """A replicated key-value store for asyncio, from `open` or `connect`."""
 
     def __init__(self, thread: StoreThread) -> None:
-        self.thread = thread
+        super().__init__(thread, thread.store)
 
-    get = _call(on_trio.Store.get)
-    range = _call(on_trio.Store.range)
-    count = _call(on_trio.Store.count)
-    put = _call(on_trio.Store.put)
-    delete = _call(on_trio.Store.delete)
-    txn = _call(on_trio.Store.txn)
-    pages = _in_caller(on_trio.Store.pages)
-    update = _in_caller(on_trio.Store.update)
-    _pause = _call(on_trio.Store._pause)
     compact = _call(on_trio.Store.compact)
-    leader = _call(on_trio.Store.leader)
     members = _call(on_trio.Store.members)
     add_member = _call(on_trio.Store.add_member)
     remove_member = _call(on_trio.Store.remove_member)
     replace_member = _call(on_trio.Store.replace_member)
     update_member = _call(on_trio.Store.update_member)
-    grant = _call(on_trio.Store.grant)
-    revoke = _call(on_trio.Store.revoke)
-    keep_alive = _call(on_trio.Store.keep_alive)
-    leases = _call(on_trio.Store.leases)
     status = _call(on_trio.Store.status)
     save = _call(on_trio.Store.save)
     serve_etcd = _call(on_trio.Store.serve_etcd)
@@ -331,21 +359,6 @@ class Store:
     grant_permission = _call(on_trio.Store.grant_permission)
     revoke_permission = _call(on_trio.Store.revoke_permission)
     permissions = _call(on_trio.Store.permissions)
-    lease = _block(on_trio.Store.lease)
-    lock = _block(on_trio.Store.lock)
-    elect = _block(on_trio.Store.elect)
-    view = _block(on_trio.Store.view)
-    observe = _block(on_trio.Store.observe)
-
-    @async_block
-    @asynccontextmanager
-    async def watch(
-        self, key: Key | None = None, **wanted: Unpack[WatchOptions]
-    ) -> AsyncIterator[Events]:
-        """Watch a key or a range for changes. See `quorate.store.Store.watch`."""
-        following = EventReader(self.thread, self.thread.store.watch(key, **wanted))
-        async with _inside(following.holding):
-            yield Events(following)
 
 
 class Events:

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, TypeVar, Unp
 
 from metadata.store.arguments import wait_s, wrong_type
 from metadata.store.errors import LeaseLost
-from metadata.store.host import client, locks, on_failure
+from metadata.store.host import client, locks, namespaces, on_failure
 from metadata.store.host import store as on_trio
 from metadata.store.host.blocks import block, holding_block
 from metadata.store.host.leaders import ElectedLeaders
@@ -154,10 +154,10 @@ def _proclaim(thread: StoreThread, leadership: Leadership, value: Key) -> None:
 
 def _call[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], Awaitable[T]],
-) -> Callable[Concatenate[Store, P], T]:
+) -> Callable[Concatenate[Namespace, P], T]:
     @wraps(method)
-    def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
-        return _result(self.thread, self.thread.call(method, *arguments, **options))
+    def call(self: Namespace, /, *arguments: P.args, **options: P.kwargs) -> T:
+        return _result(self.thread, self.thread.call(self._target, method, *arguments, **options))
 
     return call
 
@@ -165,7 +165,7 @@ def _call[**P, T](
 class _Awaitable:
     """A blocking store whose methods can be awaited. They block, and never suspend the caller."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Namespace) -> None:
         self._store = store
 
     def __getattr__(self, name: str) -> Callable[..., Awaitable[object]]:
@@ -186,11 +186,11 @@ def _run[T](coroutine: Coroutine[Any, Any, T]) -> T:
 
 def _in_caller[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[Store, P], T]:
+) -> Callable[Concatenate[Namespace, P], T]:
     """Wrap a method that only awaits other methods of its store, and so can run in any thread."""
 
     @wraps(method)
-    def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
+    def call(self: Namespace, /, *arguments: P.args, **options: P.kwargs) -> T:
         return _run(method(cast(on_trio.Store, _Awaitable(self)), *arguments, **options))
 
     return call
@@ -198,9 +198,9 @@ def _in_caller[**P, T](
 
 def _paged[**P](
     method: Callable[Concatenate[on_trio.Store, P], Pages],
-) -> Callable[Concatenate[Store, P], Iterator[KeyValues]]:
+) -> Callable[Concatenate[Namespace, P], Iterator[KeyValues]]:
     @wraps(method)
-    def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> Iterator[KeyValues]:
+    def call(self: Namespace, /, *arguments: P.args, **options: P.kwargs) -> Iterator[KeyValues]:
         pages = method(cast(on_trio.Store, _Awaitable(self)), *arguments, **options)
         return iter(lambda: _run(pages._next()), None)
 
@@ -223,14 +223,14 @@ def _left(holding: HeldBlock) -> Iterator[None]:
 
 
 def _block[**P, T](
-    method: Callable[Concatenate[on_trio.Store, P], AbstractAsyncContextManager[T]],
-) -> Callable[Concatenate[Store, P], AbstractContextManager[Held[T]]]:
+    method: Callable[Concatenate[namespaces.Namespace, P], AbstractAsyncContextManager[T]],
+) -> Callable[Concatenate[Namespace, P], AbstractContextManager[Held[T]]]:
     @contextmanager
     def hold(
-        self: Store, statement: Statement, /, *arguments: P.args, **options: P.kwargs
+        self: Namespace, statement: Statement, /, *arguments: P.args, **options: P.kwargs
     ) -> Iterator[Held[T]]:
         held = Held[T]()
-        wanted = method(self.thread.store, *arguments, **options)
+        wanted = method(self._target, *arguments, **options)
         holding = HeldBlock(self.thread, wanted, lambda: held.lose(self.thread.failure), statement)
         with _left(holding):
             held.it = holding.entered.result()
@@ -240,7 +240,7 @@ def _block[**P, T](
 
     @wraps(method)
     def make(
-        self: Store, /, *arguments: P.args, **options: P.kwargs
+        self: Namespace, /, *arguments: P.args, **options: P.kwargs
     ) -> AbstractContextManager[Held[T]]:
         return holding_block(
             method.__name__, lambda statement: hold(self, statement, *arguments, **options)
@@ -249,84 +249,40 @@ def _block[**P, T](
     return make
 
 
-class Store:
-    """A replicated key-value store with blocking calls. `close` it, or use it in `with`."""
+class Namespace:
+    """The calls on keys, leases and locks of `quorate.store.Namespace`, with blocking calls."""
 
-    def __init__(self, opener: Opener, cancel: threading.Event | None = None) -> None:
-        self.thread = thread = StoreThread(opener, start=False)
-        try:
-            with thread.opening():
-                while not thread.opened.wait(CANCEL_CHECK_S):
-                    if cancel is not None and cancel.is_set():
-                        thread.stop()
-                thread.opened.result()
-        except BaseException:
-            thread.close()
-            raise
+    def __init__(self, thread: StoreThread, target: namespaces.Namespace) -> None:
+        self.thread = thread
+        self._target = target
 
-    def close(self) -> None:
-        """Stop the member, or close the connection, gracefully."""
-        self.thread.close()
+    def namespace(self, prefix: Key) -> Namespace:
+        """Return an object whose calls stay below `prefix`. See `quorate.store.Store.namespace`."""
+        return Namespace(self.thread, self._target.namespace(prefix))
 
-    def __enter__(self) -> Store:
-        return self
-
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        self.close()
-
-    get = _call(on_trio.Store.get)
-    range = _call(on_trio.Store.range)
-    count = _call(on_trio.Store.count)
-    put = _call(on_trio.Store.put)
-    delete = _call(on_trio.Store.delete)
-    txn = _call(on_trio.Store.txn)
-    pages = _paged(on_trio.Store.pages)
-    update = _in_caller(on_trio.Store.update)
-    _pause = _call(on_trio.Store._pause)
-    compact = _call(on_trio.Store.compact)
-    leader = _call(on_trio.Store.leader)
-    members = _call(on_trio.Store.members)
-    add_member = _call(on_trio.Store.add_member)
-    remove_member = _call(on_trio.Store.remove_member)
-    replace_member = _call(on_trio.Store.replace_member)
-    update_member = _call(on_trio.Store.update_member)
-    grant = _call(on_trio.Store.grant)
-    revoke = _call(on_trio.Store.revoke)
-    keep_alive = _call(on_trio.Store.keep_alive)
-    leases = _call(on_trio.Store.leases)
-    status = _call(on_trio.Store.status)
-    save = _call(on_trio.Store.save)
-    serve_etcd = _call(on_trio.Store.serve_etcd)
-    serve_metrics = _call(on_trio.Store.serve_metrics)
-    enable_auth = _call(on_trio.Store.enable_auth)
-    disable_auth = _call(on_trio.Store.disable_auth)
-    auth_enabled = _call(on_trio.Store.auth_enabled)
-    add_user = _call(on_trio.Store.add_user)
-    remove_user = _call(on_trio.Store.remove_user)
-    set_password = _call(on_trio.Store.set_password)
-    grant_role = _call(on_trio.Store.grant_role)
-    revoke_role = _call(on_trio.Store.revoke_role)
-    users = _call(on_trio.Store.users)
-    add_role = _call(on_trio.Store.add_role)
-    remove_role = _call(on_trio.Store.remove_role)
-    roles = _call(on_trio.Store.roles)
-    grant_permission = _call(on_trio.Store.grant_permission)
-    revoke_permission = _call(on_trio.Store.revoke_permission)
-    permissions = _call(on_trio.Store.permissions)
-    lease = _block(on_trio.Store.lease)
-    lock = _block(on_trio.Store.lock)
-    elect = _block(on_trio.Store.elect)
+    get = _call(namespaces.Namespace.get)
+    range = _call(namespaces.Namespace.range)
+    count = _call(namespaces.Namespace.count)
+    put = _call(namespaces.Namespace.put)
+    delete = _call(namespaces.Namespace.delete)
+    txn = _call(namespaces.Namespace.txn)
+    pages = _paged(namespaces.Namespace.pages)
+    update = _in_caller(namespaces.Namespace.update)
+    _pause = _call(namespaces.Namespace._pause)
+    leader = _call(namespaces.Namespace.leader)
+    grant = _call(namespaces.Namespace.grant)
+    revoke = _call(namespaces.Namespace.revoke)
+    keep_alive = _call(namespaces.Namespace.keep_alive)
+    leases = _call(namespaces.Namespace.leases)
+    lease = _block(namespaces.Namespace.lease)
+    lock = _block(namespaces.Namespace.lock)
+    elect = _block(namespaces.Namespace.elect)
 
     @block
     @contextmanager
     def view(self, prefix: Key, **options: Unpack[ViewOptions]) -> Iterator[View]:
         """Keep a local copy of the keys with a prefix. See `quorate.store.Store.view`."""
-        yield from self._hold(self.thread.store.view(prefix, **options))
+        yield from self._hold(self._target.view(prefix, **options))
 
     @block
     @contextmanager
@@ -334,7 +290,7 @@ class Store:
         self, name: str, *, timeout: float | None = None, **options: Unpack[ViewOptions]
     ) -> Iterator[ElectedLeaders]:
         """Follow who leads an election. See `quorate.store.Store.observe`."""
-        yield from self._hold(self.thread.store.observe(name, timeout=timeout, **options))
+        yield from self._hold(self._target.observe(name, timeout=timeout, **options))
 
     def _hold[T](self, wanted: AbstractAsyncContextManager[T]) -> Iterator[T]:
         holding = HeldBlock(self.thread, wanted, lambda: None)
@@ -357,10 +313,68 @@ class Store:
         an event.
         """
         timeout = wait_s("timeout", timeout)
-        following = EventReader(self.thread, self.thread.store.watch(key, **wanted))
+        following = EventReader(self.thread, self._target.watch(key, **wanted))
         with _left(following.holding):
             following.holding.entered.result()
             yield Events(following, timeout)
+
+
+class Store(Namespace):
+    """A replicated key-value store with blocking calls. `close` it, or use it in `with`."""
+
+    def __init__(self, opener: Opener, cancel: threading.Event | None = None) -> None:
+        thread = StoreThread(opener, start=False)
+        try:
+            with thread.opening():
+                while not thread.opened.wait(CANCEL_CHECK_S):
+                    if cancel is not None and cancel.is_set():
+                        thread.stop()
+                thread.opened.result()
+            super().__init__(thread, thread.store)
+        except BaseException:
+            thread.close()
+            raise
+
+    def close(self) -> None:
+        """Stop the member, or close the connection, gracefully."""
+        self.thread.close()
+
+    def __enter__(self) -> Store:
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        self.close()
+
+    compact = _call(on_trio.Store.compact)
+    members = _call(on_trio.Store.members)
+    add_member = _call(on_trio.Store.add_member)
+    remove_member = _call(on_trio.Store.remove_member)
+    replace_member = _call(on_trio.Store.replace_member)
+    update_member = _call(on_trio.Store.update_member)
+    status = _call(on_trio.Store.status)
+    save = _call(on_trio.Store.save)
+    serve_etcd = _call(on_trio.Store.serve_etcd)
+    serve_metrics = _call(on_trio.Store.serve_metrics)
+    enable_auth = _call(on_trio.Store.enable_auth)
+    disable_auth = _call(on_trio.Store.disable_auth)
+    auth_enabled = _call(on_trio.Store.auth_enabled)
+    add_user = _call(on_trio.Store.add_user)
+    remove_user = _call(on_trio.Store.remove_user)
+    set_password = _call(on_trio.Store.set_password)
+    grant_role = _call(on_trio.Store.grant_role)
+    revoke_role = _call(on_trio.Store.revoke_role)
+    users = _call(on_trio.Store.users)
+    add_role = _call(on_trio.Store.add_role)
+    remove_role = _call(on_trio.Store.remove_role)
+    roles = _call(on_trio.Store.roles)
+    grant_permission = _call(on_trio.Store.grant_permission)
+    revoke_permission = _call(on_trio.Store.revoke_permission)
+    permissions = _call(on_trio.Store.permissions)
 
 
 class Events:

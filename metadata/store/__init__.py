@@ -13,7 +13,8 @@ A member is a process with a replica of the store.
 - `snapshots` saves a store as a file, and creates a new store from one. `stale_snapshots` saves a
   member that has no majority.
 - `interval_tree` finds the watched ranges that contain a key.
-- `locks` names the keys of locks and elections.
+- `locks` names the keys of locks and elections, and says who holds them. `prefixes` translates the
+  keys of a namespace.
 - `values`, `errors` and `tls` are the types of the public API, and `arguments` validates what
   programs pass to it.
 

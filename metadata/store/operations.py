@@ -373,7 +373,13 @@ def _unpack(struct: Struct, fields: Any, name: str) -> Any:
     except TooLong as error:
         raise TooLarge(f"{name}.{error}", error.limit) from None
     except SchemaError as error:
+        if struct.make in (Range, Put, Delete, Compare) and _has_empty_key(fields):
+            raise InvalidRequest("the key must not be empty") from None
         raise InvalidRequest(f"{name}.{error}") from None
+
+
+def _has_empty_key(fields: Any) -> bool:
+    return type(fields) is list and fields[:1] == [b""]
 
 
 def _checked_txn(fields: list[Any], nested: int, remaining: int) -> Txn:

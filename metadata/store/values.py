@@ -4,7 +4,8 @@ operations of transactions."""
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple, NoReturn, Protocol
 
-from metadata.store.arguments import lease_id
+from metadata.store.arguments import flag, lease_id, whole
+from metadata.store.errors import InvalidRequest
 from metadata.store.operations import (
     EQUAL,
     GREATER,
@@ -228,9 +229,20 @@ def lease_of(key: Key) -> Field:
     return Field(key, rows.LEASE)
 
 
-def get(key: Key) -> Operation:
-    """Read a key in a transaction."""
-    return Range(as_bytes(key))
+def get(
+    key: Key | None = None,
+    *,
+    prefix: Key | None = None,
+    start: Key | None = None,
+    end: Key | None = None,
+    limit: int = 0,
+    keys_only: bool = False,
+) -> Operation:
+    """Read a key in a transaction, or the keys that `Store.range` reads with these options."""
+    if (key, prefix, start, end) == (None, None, None, None):
+        raise TypeError("give the keys to read: a key, a prefix, or start and end")
+    low, high = narrowed_span(prefix, start, end) if key is None else span(key, prefix, start, end)
+    return Range(low, high, whole("limit", limit), keys_only=flag("keys_only", keys_only))
 
 
 def put(key: Key, value: Key, lease: LeaseOrId = 0) -> Operation:
@@ -238,9 +250,20 @@ def put(key: Key, value: Key, lease: LeaseOrId = 0) -> Operation:
     return Put(as_bytes(key), as_bytes(value), lease_id(lease))
 
 
-def delete(key: Key) -> Operation:
-    """Delete a key in a transaction."""
-    return Delete(as_bytes(key))
+def delete(
+    key: Key | None = None,
+    *,
+    prefix: Key | None = None,
+    start: Key | None = None,
+    end: Key | None = None,
+) -> Operation:
+    """Delete a key in a transaction, or the keys that `Store.delete` deletes with these options."""
+    if (key, prefix, start, end) == (None, None, None, None):
+        raise TypeError("give the keys to delete: a key, a prefix, or start and end")
+    low, high = span(key, prefix, start, end)
+    if end is not None and not high:
+        raise InvalidRequest("end is empty: leave it out to delete all keys from start onward")
+    return Delete(low, high)
 
 
 def span(

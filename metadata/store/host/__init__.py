@@ -1,9 +1,10 @@
 """The key-value store on trio, and its public API.
 
-- `store` is the interface, and `auth` has its methods for users and roles. `leases`, `locks`,
-  `views` and `events` build on it. `view_copies` is the dict that a view returns, and `releases`
-  tells an early release of a lock from its loss.
-- `shared_leases` lets many locks use one lease, and `patterns` has `pages` and `update`.
+- `store` is the interface. `namespaces` has its calls on keys, leases and locks, and `auth` those
+  for users and roles. `leases`, `locks`, `views` and `events` build on it. `view_copies` is the
+  dict that a view returns, and `patterns` has `pages` and `update`.
+- `own_leases` and `shared_leases` put a lock's key into its queue, in which `queues` waits.
+  `releases` tells an early release of a lock from its loss.
 - `leaders` follows an election, and `updates` lets any thread or task wait for that, or for a view.
 - `opening` runs a member in this process, for which `member` implements the interface. `bootstrap`
   handles the first start, `full_disk` the wait for space, and `peers` the others' addresses.

@@ -11,7 +11,7 @@ from typing import Final
 from metadata.store.errors import Closed, Refused
 from metadata.store.host.updates import Updates
 from metadata.store.host.views import View, ViewStore, view_of
-from metadata.store.locks import oldest
+from metadata.store.locks import has_longer_name, oldest
 from metadata.store.operations import Range
 from metadata.store.state.rows import CREATED, KEY, LEASE, VERSION, Row
 from metadata.store.values import KeyValue
@@ -29,14 +29,15 @@ def leader_of(first: Row | None) -> KeyValue | None:
 class _Candidates(View):
     """A view that keeps whole rows instead of values, and queues each change of the leader."""
 
-    def __init__(self, max_age: float) -> None:
+    def __init__(self, prefix: bytes, max_age: float) -> None:
         super().__init__(max_age)
+        self._prefix = prefix
         self._rows: dict[bytes, Row] = {}
         self._first: Row | None = None
         self.unread = deque[KeyValue | None](maxlen=UNREAD_MAX)
 
     def _replace(self, revision: int, rows: Iterable[Row]) -> None:
-        self._rows = {row[KEY]: row for row in rows}
+        self._rows = {row[KEY]: row for row in rows if not has_longer_name(row, self._prefix)}
         self._find_leader()
         self.revision = revision
 
@@ -45,7 +46,7 @@ class _Candidates(View):
         for _, parts in groupby(found, attrgetter("revision")):
             rows = [row for part in parts for row, _ in part.changes]
             for row in rows:
-                if row[VERSION]:
+                if row[VERSION] and not has_longer_name(row, self._prefix):
                     self._rows[row[KEY]] = row
                 else:
                     self._rows.pop(row[KEY], None)
@@ -88,8 +89,9 @@ class ElectedLeaders(Updates[KeyValue | None]):
 
 @asynccontextmanager
 async def observe(
-    store: ViewStore, name: str, max_age: float, timeout: float | None
+    store: ViewStore, name: bytes, max_age: float, timeout: float | None
 ) -> AsyncIterator[ElectedLeaders]:
-    keys = oldest(name.encode())
-    async with view_of(store, Range(keys.key, keys.end), partial(_Candidates, max_age)) as view:
+    keys = oldest(name)
+    new_view = partial(_Candidates, keys.key, max_age)
+    async with view_of(store, Range(keys.key, keys.end), new_view) as view:
         yield ElectedLeaders(view, timeout)

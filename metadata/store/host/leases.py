@@ -5,7 +5,7 @@ arrival. So the block is cancelled before another process can acquire the lock, 
 clocks' speeds differ by less than DRIFT.
 """
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractContextManager, asynccontextmanager, suppress
 from math import inf
 from random import SystemRandom
@@ -39,6 +39,7 @@ class LeaseStore(Protocol):
     async def _write(self, operation: Operation) -> tuple[int, Any]: ...
     async def keep_alive(self, lease: int) -> float: ...
     def _keeping(self, ttl: int) -> AbstractContextManager[object]: ...
+    def _next_write_is_barrier(self) -> bool: ...
 
 
 def new_id() -> int:
@@ -134,11 +135,17 @@ class Lease:
 
 
 @asynccontextmanager
-async def keep(store: LeaseStore, ttl: int, statement: Statement) -> AsyncIterator[Lease]:
+async def keep(
+    store: LeaseStore,
+    ttl: int,
+    statement: Statement,
+    grant: Callable[[Lease], Awaitable[None]] | None = None,
+) -> AsyncIterator[Lease]:
+    """Keep a new lease alive during the block. `grant` replaces the write that creates it."""
     with trio.CancelScope() as scope:
         lease = Lease(ttl, scope, store)
         since = trio.current_time()
-        await store._write(Grant(lease.id, ttl))
+        await (grant(lease) if grant else store._write(Grant(lease.id, ttl)))
         lease.prove(since)
         keeper = trio.CancelScope()
         store.nursery.start_soon(_keep_alive, store, lease, since, keeper, statement)
@@ -164,7 +171,7 @@ async def _keep_alive(
                     return
                 if statement.has_ended:  # A signal handler's exception has skipped the cleanup.
                     lease._abandon()
-                    store.nursery.start_soon(_keep_revoking, store, lease)
+                    store.nursery.start_soon(keep_revoking, store, lease)
                     return
                 since = await _renew(store, lease) or since
     finally:
@@ -196,10 +203,10 @@ async def _revoke(store: LeaseStore, lease: Lease) -> None:
         if await _try_revoke(store, lease):
             return
     with suppress(RuntimeError):  # The store has been closed, and its nursery with it.
-        store.nursery.start_soon(_keep_revoking, store, lease)
+        store.nursery.start_soon(keep_revoking, store, lease)
 
 
-async def _keep_revoking(store: LeaseStore, lease: Lease) -> None:
+async def keep_revoking(store: LeaseStore, lease: Lease) -> None:
     """Repeat the revocation until the store answers, or is closed.
 
     Only the store can tell that the lease has expired: a new leader gives it its full time again.
@@ -211,9 +218,13 @@ async def _keep_revoking(store: LeaseStore, lease: Lease) -> None:
 
 
 async def _try_revoke(store: LeaseStore, lease: Lease) -> bool:
-    """Send one revocation, and return whether its outcome is final."""
+    """Send one revocation, and return whether its outcome is final. It is not if the lease is
+    unknown, and its grant may still be on its way."""
+    is_barrier = store._next_write_is_barrier()
     try:
         await store._write(Revoke(lease.id))
+    except LeaseNotFound:
+        return is_barrier
     except StoreError as error:
         return not isinstance(error, Unavailable | OutcomeUnknown)
     return True

@@ -27,11 +27,11 @@ class Releases:
 
     def __init__(self) -> None:
         self._held: dict[tuple[object, bytes], Lease] = {}
-        self._by_name: dict[tuple[object, str], Lease] = {}
+        self._by_name: dict[tuple[object, bytes], Lease] = {}
         self._under_way: dict[Lease, trio.Event] = {}
         self._released: set[Lease] = set()
 
-    def add(self, name: str, key: bytes, lease: Lease) -> Callable[[], None]:
+    def add(self, name: bytes, key: bytes, lease: Lease) -> Callable[[], None]:
         """Record that the current task or thread holds a lock, until it calls the returned
         function."""
         caller = _caller()
@@ -45,7 +45,7 @@ class Releases:
 
         return remove
 
-    def is_holder(self, name: str) -> bool:
+    def is_holder(self, name: bytes) -> bool:
         """Return whether the current task or thread has acquired this lock, and still holds it."""
         lease = self._by_name.get((_caller(), name))
         return lease is not None and lease.is_held and lease not in self._released

@@ -7,7 +7,6 @@ block the lock for as long as the lease lives.
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import Protocol
 
 import trio
 
@@ -27,32 +26,26 @@ from metadata.store.host.leases import (
     Lease,
     LeaseStore,
 )
+from metadata.store.host.queues import QueuedKey
 from metadata.store.host.statements import Statement
-from metadata.store.locks import key_of
+from metadata.store.locks import Contender, key_of
 from metadata.store.operations import Delete, Put
 from raftlog.backoff import Backoff
 
 
-class SharingStore(LeaseStore, Protocol):
-    """The part of `Store` that a share of a lease uses."""
-
-    def _next_write_is_barrier(self) -> bool: ...
-
-
 @asynccontextmanager
 async def contend(
-    store: SharingStore, lease: Lease, name: bytes, value: bytes, statement: Statement
-) -> AsyncIterator[tuple[Lease, bytes, int]]:
-    """Keep a key in the queue of a lock during the block. Yield the share of the lease, the key,
-    and the revision of its creation."""
+    store: LeaseStore, lease: Lease, wanted: Contender, statement: Statement
+) -> AsyncIterator[QueuedKey]:
+    """Keep a key in the queue of a lock during the block, with a share of the lease."""
     await trio.lowlevel.checkpoint()  # A loop that retries after LeaseLost must be cancellable.
     lease.check()
     with trio.CancelScope() as scope:
-        contender = _Contender(store, lease, name, scope)
+        contender = _Contender(store, lease, wanted, scope)
         share = contender.share
         store.nursery.start_soon(contender.clean_up, statement)
         try:
-            yield share, contender.key, await contender.write(value)
+            yield QueuedKey(share, contender.key, await contender.write(wanted.value))
             share.check()  # A block that did not await has not been cancelled.
         finally:
             share._end(f"the block that has used lease {lease.id} has ended")
@@ -67,7 +60,7 @@ class _Contender:
     """The key of one contender. No other has it, not even with the same lease and name."""
 
     def __init__(
-        self, store: SharingStore, lease: Lease, name: bytes, scope: trio.CancelScope
+        self, store: LeaseStore, lease: Lease, wanted: Contender, scope: trio.CancelScope
     ) -> None:
         self._store = store
         self._lease = lease
@@ -75,7 +68,7 @@ class _Contender:
         self.left = trio.Event()
         self.cleaned = trio.Event()
         self.share = lease._share(scope, self.left)
-        self.key = key_of(name, lease.id, lease._share_count)
+        self.key = key_of(wanted.name, lease.id, lease._share_count, wanted.limit)
 
     async def write(self, value: bytes) -> int:
         try:

@@ -17,6 +17,7 @@ from metadata.store.host.events import Events
 from metadata.store.host.futures import SignalSafeFuture
 from metadata.store.host.green_threads import refuse_green_threads
 from metadata.store.host.locking import call_soon
+from metadata.store.host.namespaces import Namespace
 from metadata.store.host.releases import outer_caller
 from metadata.store.host.signals import on_termination
 from metadata.store.host.statements import Statement
@@ -167,13 +168,14 @@ class StoreThread:
 
     def call[**P, T](
         self,
+        target: Namespace,
         method: Callable[Concatenate[Store, P], Awaitable[T]],
         *arguments: P.args,
         **options: P.kwargs,
     ) -> ThreadWork[T]:
-        """Call a method of `Store` in the store's thread. It is looked up by name, so a subclass's
-        override is used."""
-        own: Callable[P, Awaitable[T]] = getattr(self.store, method.__name__)
+        """Call a method of the store, or of a namespace of it, in the store's thread. It is looked
+        up by name, so a subclass's override is used."""
+        own: Callable[P, Awaitable[T]] = getattr(target, method.__name__)
         return self.start(lambda: own(*arguments, **options))
 
     def start[T](

@@ -39,14 +39,21 @@ PAUSE_MIN_S: Final = 0.02
 PAUSE_MAX_S: Final = 5.0
 
 
-class ViewStore(Protocol):
-    """The part of `Store` that a view uses."""
+class ViewOwner(Protocol):
+    """The part of `Store` that runs and ends views."""
 
     nursery: trio.Nursery
     failure: Closed | None
 
     @property
     def _on_end(self) -> set[Callable[[], None]]: ...
+
+
+class ViewStore(Protocol):
+    """The part of `Namespace` that a view uses."""
+
+    @property
+    def _root(self) -> ViewOwner: ...
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]: ...
     def _watch(
         self, key: bytes, end: bytes | None, after: int | None
@@ -208,7 +215,7 @@ class _Follower:
 
     def end(self) -> None:
         self.scope.cancel()
-        self.view._fail(self._store.failure or Closed("the block of this view has ended"))
+        self.view._fail(self._store._root.failure or Closed("the block of this view has ended"))
 
     async def _keep_current(self) -> NoReturn:
         while True:
@@ -265,11 +272,11 @@ async def view_of[V: "View"](
     view = new_view()
     follower = _Follower(store, wanted, view)
     await follower.load()
-    store.nursery.start_soon(follower.run)
+    store._root.nursery.start_soon(follower.run)
     # A failure cancels the follower before its reason is known, so the store ends the view.
-    store._on_end.add(follower.end)
+    store._root._on_end.add(follower.end)
     try:
         yield view
     finally:
-        store._on_end.remove(follower.end)
+        store._root._on_end.remove(follower.end)
         follower.end()

@@ -70,3 +70,19 @@ def local(store: VirtualStore, number: int, nursery: trio.Nursery) -> LocalStore
     """What a program has that runs in the same process as the member."""
     member = store.members[number]
     return LocalStore(member, member.reactor, nursery, TIMEOUT_S)
+
+
+def on_a_follower(scenario):
+    """Make a test of `scenario(store, nursery, members)`."""
+
+    def test():
+        members = VirtualStore(1)
+        follower = min(members.members.keys() - {members.leader()})
+
+        async def main(nursery):
+            with trio.fail_after(600):
+                await scenario(local(members, follower, nursery), nursery, members)
+
+        run(members, main)
+
+    return test

@@ -23,7 +23,7 @@ from cli.servers.console.views.records import attachment
 from cli.servers.console.visit import Visit
 from metadata.input.text import printable
 from metadata.store import errors
-from metadata.store.locks import is_key_of
+from metadata.store.locks import holder_count, is_key_of
 from metadata.store.operations import prefix_end
 from metadata.store.tls import Tls
 from metadata.store.values import KeyValue
@@ -416,13 +416,18 @@ def _standing(name: bytes, queue: list[KeyValue]) -> Data:
 
     `queue` has the key of each contender for the lock.
     """
-    holder = min(queue, key=lambda each: each.created)
+    queue = sorted(queue, key=lambda each: each.created)
+    holder = queue[0]
     return {
         "name": spelled(name),
         "lease": holder.lease,
         "token": holder.created,
-        "waiting": len(queue) - 1,
+        "waiting": _waiting(queue),
     }
+
+
+def _waiting(queue: list[KeyValue]) -> int:
+    return len(queue) - holder_count([each.key for each in queue])
 
 
 async def _lock(store: Store, name: bytes) -> Data | None:
@@ -435,4 +440,4 @@ async def _lock(store: Store, name: bytes) -> Data | None:
     holder = await store.get(queue[0].key) if queue else None
     if holder is None:
         return None
-    return {"name": spelled(name), "holder": _row(holder, "text", 200), "waiting": len(queue) - 1}
+    return {"name": spelled(name), "holder": _row(holder, "text", 200), "waiting": _waiting(queue)}

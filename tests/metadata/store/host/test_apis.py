@@ -168,6 +168,20 @@ async def views(do, store):
             pass
 
 
+async def recipes(do, store):
+    shop = store.namespace("shop/")
+    for program in (watches, elections, patterns, losses, views):
+        await program(do, shop)
+    async with do.enter(shop.lock("calls", limit=2)), do.enter(shop.lock("calls", limit=2)) as held:
+        with pytest.raises(metadata.Locked):
+            async with do.enter(store.lock("shop/calls", limit=2, wait=0)):
+                pass
+        moving = [metadata.get(prefix="p/", limit=2), metadata.delete(prefix="p/")]
+        found, count = (await do(shop.txn([held.is_owner], moving))).results
+    assert ([each.key for each in found], count) == ([b"p/1", b"p/2"], 3)
+    assert await do(store.count(prefix="p/")) == 3
+
+
 @pytest.mark.parametrize("role", ["member", "client"])
 @pytest.mark.parametrize("do", APIS.values(), ids=APIS)
 def test_a_program_sees_the_same(do, role, tmp_path, request):
@@ -177,7 +191,7 @@ def test_a_program_sees_the_same(do, role, tmp_path, request):
         else:
             opened = do.module.connect(request.getfixturevalue("member"))
         async with do.enter(opened) as store:
-            for program in (keys, watches, leases, elections, patterns, losses, views):
+            for program in (keys, watches, leases, elections, patterns, losses, views, recipes):
                 await program(do, store)
         for call in (store.status, store.leases, store.count, lambda: store.keep_alive(1)):
             with pytest.raises(Closed):
@@ -193,7 +207,7 @@ def test_a_program_sees_the_same(do, role, tmp_path, request):
 @pytest.mark.parametrize("module", [aio, blocking])
 def test_every_method_is_that_of_trio(module):
     methods = dict(inspect.getmembers(metadata.Store, inspect.isfunction))
-    for name in methods.keys() - {"end", "fail", "watch", "view", "observe"}:
+    for name in methods.keys() - {"end", "fail", "watch", "view", "observe", "namespace"}:
         assert name.startswith("_") or getattr(module.Store, name).__wrapped__ is methods[name]
 
 

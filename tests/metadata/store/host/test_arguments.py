@@ -44,6 +44,7 @@ WRONG: dict[str, tuple[Any, ...]] = {
     "ttl": (*NO_REVISION, 0, None),
     **dict.fromkeys(("lock.ttl", "elect.ttl", "page_size", "attempts"), (*NO_REVISION, 0)),
     **dict.fromkeys(("lock.lease", "elect.lease"), (*NO_NUMBER, 1)),
+    "lock.limit": (*NO_REVISION, 0, None),
     "function": (*NEVER, None, "a"),
     "max_age": (*NO_SECONDS, -1, None),
     "wait": NO_SECONDS,

@@ -400,7 +400,7 @@ def test_writes_wait_while_the_reserve_of_descriptors_is_low(tmp_path, addresses
         store.put("a", "1")
         with monkeypatch.context() as patch:
             patch.setattr("raftlog.disk.reserve.Reserve.is_low", True)
-            write = store.thread.call(metadata.Store.put, "a", "2")
+            write = store.thread.call(store.thread.store, metadata.Store.put, "a", "2")
             with pytest.raises(TimeoutError):
                 write.result(0.2)
             assert store.get("a").value == b"1"

@@ -158,7 +158,7 @@ MISTAKES = {
         "metadata.store.watchers.StoreWatchers.add",
         from_now,
     ),
-    "nobody waits for a lock": ("metadata.store.host.locks._turn", at_once),
+    "nobody waits for a lock": ("metadata.store.host.locks.wait_for_turn", at_once),
     "a lease is believed for twice its time": ("metadata.store.host.leases.DRIFT", -1.0),
     "a lease is believed until the block ends": ("metadata.store.host.leases.Lease.proven_s", 1.0),
 }

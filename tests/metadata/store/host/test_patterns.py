@@ -12,23 +12,7 @@ from metadata.store.host.leases import Lease
 from metadata.store.host.member import LocalStore
 from metadata.store.operations import Delete, Put
 from tests.kits.store import virtual_hosts
-from tests.kits.store.virtual import VirtualStore
-
-
-def on_a_follower(scenario):
-    """Make a test of `scenario(store, nursery, members)`."""
-
-    def test():
-        members = VirtualStore(1)
-        follower = min(members.members.keys() - {members.leader()})
-
-        async def main(nursery):
-            with trio.fail_after(600):
-                await scenario(virtual_hosts.local(members, follower, nursery), nursery, members)
-
-        virtual_hosts.run(members, main)
-
-    return test
+from tests.kits.store.virtual_hosts import on_a_follower
 
 
 @pytest.mark.parametrize(
@@ -361,7 +345,7 @@ async def read_the_newest(store, *, revision=0, read=LocalStore.range, **options
 MUTANTS = {
     "contenders with one lease have one key": (
         "metadata.store.host.shared_leases.key_of",
-        lambda name, lease, share: b"%b/%x" % (name, lease),
+        lambda name, lease, share, limit: b"%b/%x" % (name, lease),
         test_contenders_with_one_lease_exclude_each_other,
     ),
     "a lease ends without its locks": (

@@ -95,6 +95,9 @@ async def test_a_lease_on_trio_is_revoked_once_its_statement_has_ended(autojump_
         async def keep_alive(self, lease):
             pass
 
+        def _next_write_is_barrier(self):
+            return True
+
         def _keeping(self, ttl):
             return ExitStack()
 

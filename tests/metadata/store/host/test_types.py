@@ -67,6 +67,11 @@ async def main() -> None:
         async with store.elect("a", "me") as leading:
             await leading.proclaim("b")
             assert_type((leading.token, leading.name), tuple[int, str])
+        shop = store.namespace("shop/")
+        async with shop.lock("calls", limit=5) as held:
+            await shop.txn([held.is_owner], [metadata.get(prefix="a"), metadata.delete(end="b")])
+        assert_type(await shop.namespace("a/").get("b"), metadata.KeyValue | None)
+        await shop.members()  # wrong
         await store.put("a", "1", lease=1.5)  # wrong
         await store.get("a", maxage=1)  # wrong
         store.lock("a", tll=1)  # wrong
