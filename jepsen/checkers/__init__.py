@@ -17,7 +17,7 @@ The others apply to all workloads, guided by each workload's `expectations`:
   `stalls` measures the outages in which clients hang.
 - `crashes` finds nodes that stopped by themselves.
 - `answers` checks that each result matches its request.
-- `coverage` checks that the run tested enough.
+- `coverage` checks that the run tested enough, and `service` that it did so during its faults.
 
 Checkers are pure functions from a history to a `verdict.Verdict`. An operation with an unknown
 outcome may have taken effect or not, whichever avoids an anomaly. Every anomaly is tested with

@@ -53,8 +53,9 @@ class Coverage:
         self._invoked: dict[int | str, list[Hashable]] = {}
         self._readers: set[int | str] = set()
         """The processes that have invoked an operation since the last successful write."""
-        self._was_read = False
-        """Whether a read that began after the last successful write has succeeded."""
+        self._open: dict[int | str, Op] = {}
+        self._last_reads: list[Op] = []
+        """The invocations of the successful reads that began after the last successful write."""
 
     def read(self, history: Iterable[Op]) -> None:
         """Count the successful writes and reads in the next part of a history, which may be fed in
@@ -65,6 +66,7 @@ class Coverage:
                 self._note(op)
             elif op.type == INVOKE:
                 self._readers.add(op.process)
+                self._open[op.process] = op
                 for text, could_meet in expects.attempts.items():
                     if could_meet(op):
                         self._attempted[text] = op.time
@@ -72,13 +74,14 @@ class Coverage:
                     self._invoked[op.process] = expects.written(op.f, op.value)
             else:
                 names, keys = expects.names(op.f, op.value), self._invoked.pop(op.process, ())
+                invoke = self._open.pop(op.process, op)
                 self._tried.update(names)
                 self._tried_keys.update(keys)
                 if op.type == OK:
                     self._written_keys.update(keys)
-                    self._succeed(op, set(names))
+                    self._succeed(invoke, op, set(names))
 
-    def _succeed(self, op: Op, names: set[str]) -> None:
+    def _succeed(self, invoke: Op, op: Op, names: set[str]) -> None:
         writes = not names.isdisjoint(self._expects.writes)
         reads = not names.isdisjoint(self._expects.reads)
         self._succeeded |= names
@@ -90,9 +93,9 @@ class Coverage:
             self._written = op.time
             self._first_write = self._first_write or op
             self._readers.clear()
-            self._was_read = False
+            self._last_reads.clear()
         elif reads and op.process in self._readers:
-            self._was_read = True
+            self._last_reads.append(invoke)
         for text, holds in self._expects.needs.items():
             if holds(op):
                 self._met[text] = op.time
@@ -136,8 +139,15 @@ class Coverage:
         yield from list(self._missing_kinds(needs_both=needs_both)) or self._missing_details()
         if self._has_ended and not self._is_back:
             yield "no operation succeeded after the last fault"
-        if reads_last and self._has_ended and self._counts["reads"] and not self._was_read:
+        if reads_last and self._has_ended and self._counts["reads"] and not self._last_reads:
             yield "no read succeeded after the last write"
+
+    def abandoned_reads(self) -> Iterator[str]:
+        """Yield a reason if a run has given up a final read that no other client got through."""
+        for op in self._open.values() if self._has_ended else ():
+            if all((each.f, each.value) != (op.f, op.value) for each in self._last_reads):
+                yield f"the final reads did not finish: {named(op)} was given up"
+                return
 
     def _missing_kinds(self, *, needs_both: bool) -> Iterator[str]:
         expects = self._expects

@@ -41,10 +41,10 @@ def judge(
     _decide(found.values(), quick)
     if all(search.valid is not False for search in found.values()):
         _decide(found.values(), steps_max - quick)
+    broken = [key for key, search in found.items() if search.valid is False]
+    broken.sort(key=lambda key: found[key].misfits()[0].begun)
     wrong, counts = collected(
-        ("nonlinearizable", f"key {key}: " * keyed + explain(search))
-        for key, search in found.items()
-        if search.valid is False
+        ("nonlinearizable", f"key {key}: " * keyed + explain(found[key])) for key in broken
     )
     undecided = [key for key, search in found.items() if search.valid is None]
     operations = sum(len(search.completed) for search in found.values())
@@ -82,12 +82,14 @@ def explain(search: LinearizationSearch) -> str:
     left = [_name(task) for task in misfits]
     time = misfits[0].invoke.time / 1e9
     states = " or ".join(_some(sorted(map(repr, search.states()))))
+    ending = ", ".join(_some(list(map(_name, order[: SHOWN + 1])))[::-1])
+    ending = f"{ending} at {order[0].invoke.time / 1e9:.6f} s" if order else "none"
     return (
         f"{left[0]} at {time:.6f} s is not linearizable: after the operations completed before it, "
         f"the state is {states}. "
         f"The longest order has {len(order)} operations{again} and results in "
         f"{search.farthest.state!r}. "
-        f"It ends with: {', '.join(_some(list(map(_name, order[: SHOWN + 1])))[::-1]) or 'none'}. "
+        f"It ends with: {ending}. "
         f"It cannot continue with: {', '.join(_some(left))}"
     )
 

@@ -253,6 +253,8 @@ class VersionOrders:
         # A failed or unknown operation is checked, but must not move the process's position.
         if outcome != OK:
             sent, polled = sent.copy(), polled.copy()
+        if outcome == INFO:  # It may have polled records that it does not tell.
+            client.polled = {}
         if client.adrift:
             polled = {}
         for part in parts:

@@ -63,12 +63,13 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
     acknowledged = {add.value for add in adds}
     found = {
         "lost": [
-            f"{x!r} of {named(add)} is missing in {named(read)}, and in all later reads"
+            f"element {x!r} of {named(add)} is missing in {named(read)}, and in all later reads"
             for x, (add, read) in lost.items()
             if x in acknowledged
         ],
         "dirty-read": [
-            f"{x!r} of {named(add)} was never acknowledged. It is in {named(history[there[x]])}, "
+            f"element {x!r} of {named(add)} was never acknowledged. "
+            f"It is in {named(history[there[x]])}, "
             f"but missing in {named(read)}, and in all later reads"
             for x, (add, read) in lost.items()
             if x not in acknowledged

@@ -81,7 +81,7 @@ class _Messages:
 
     def loss(self, enqueue: Op) -> Found:
         """Describe the loss of an enqueued message."""
-        said = f"{enqueue.value!r} of {named(enqueue)} never came"
+        said = f"message {enqueue.value!r} of {named(enqueue)} never came"
         if (abandon := self.abandoned.get(enqueue.value)) is not None:
             said += f" again after {named(abandon)}"
         return "lost", said

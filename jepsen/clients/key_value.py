@@ -172,10 +172,12 @@ class Bank(KeysClient):
     """A client that transfers money between accounts. Each account is a key."""
 
     def do_read(self, value: Any) -> Any:
-        """Return the balance of each account in the list `value`, all from one snapshot."""
-        names = [f"account-{each}" for each in value]
-        found = self._keys.get(names)
-        return {str(each): _decoded(found[n][0]) for each, n in zip(value, names, strict=True)}
+        """Return the balance of each account in the list `value`, all from one snapshot. That of an
+        account that the system has lost is None."""
+        names = {str(each): f"account-{each}" for each in value}
+        found = self._keys.get(list(names.values()))
+        balances = {name: _decoded(text) for name, (text, _) in found.items()}
+        return {account: balances.get(name) for account, name in names.items()}
 
     def do_open(self, value: Any) -> Any:
         """Create the accounts, given a map from account to initial balance."""
@@ -188,6 +190,8 @@ class Bank(KeysClient):
         amount = value["amount"]
 
         def change(balances: dict[str, Any]) -> None:
+            if source not in balances or target not in balances:
+                raise Failed("an account is missing")
             if balances[source] < amount:
                 raise Failed("insufficient balance")
             balances[source] -= amount

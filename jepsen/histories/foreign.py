@@ -44,6 +44,10 @@ class Completed(NamedTuple):
             return self.history
         return [op for op in self.history if op.process != NEMESIS]
 
+    def other_faults(self) -> list[Op]:
+        """Return the operations that `judged` leaves out."""
+        return [op for op in self.history if op.process == NEMESIS] if self.has_other_faults else []
+
 
 @gc_disabled()
 def completed(history: Iterable[Op]) -> Completed:

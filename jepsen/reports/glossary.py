@@ -42,7 +42,7 @@ MEANINGS: Final = {
     # logs
     "duplicate": "a record that was sent once is at several offsets",
     "inconsistent-offsets": "clients disagree on the record at an offset",
-    "lost-write": "an acknowledged record is missing, or a part of a transaction that was read",
+    "lost-write": "an acknowledged write is missing, or a part of a transaction that was read",
     "precommitted-read": "a transaction polled its own record before the commit",
     "unexpected": "something was read that no operation accounts for",
     "unseen": "an acknowledged record or change is missing in the last reads",

@@ -2,8 +2,9 @@
 
 import json
 import shlex
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -16,7 +17,9 @@ from jepsen.histories.operation import INVOKE, NEMESIS, Op
 from jepsen.plugins.table import PluginTable
 from jepsen.reports import run_directories
 from jepsen.reports.report import report
-from jepsen.workloads import WORKLOADS, judging
+from jepsen.workloads import WORKLOADS, judging, odd_values
+from jepsen.workloads.results import RESULTS, ResultShape, results_of
+from jepsen.workloads.shapes import many, optional, plain
 
 SYSTEM: Final = "analyzed"
 """When a history file is checked by `quorate jepsen analyze`, the stored results give this word as
@@ -67,11 +70,11 @@ def _set(history: Iterable[Op], options: AnalysisOptions) -> Verdict:
     def element(value: Any) -> Any:
         return json.dumps(value) if isinstance(value, list | dict) else value
 
-    def plain(op: Op) -> Op:
+    def with_texts(op: Op) -> Op:
         is_read = op.f == "read" and isinstance(op.value, list)
         return op._replace(value=list(map(element, op.value)) if is_read else element(op.value))
 
-    return sets.judge(list(map(plain, history)))
+    return sets.judge(list(map(with_texts, history)))
 
 
 _REGISTER: Final = Checker("each key is linearizable", _register)
@@ -91,6 +94,15 @@ use."""
 ALIASES: Final = {"list-append": "append"}
 NAMES: Final[dict[str, Any]] = PluginTable({**WORKLOADS, **ALIASES, **CHECKERS})
 WITH_INITIAL: Final = ("register", "cas-register", "multi-register")
+_OF_ONE_REGISTER: Final = {
+    "read": ResultShape(None, 3, optional(plain)),
+    "write": ResultShape(3, 3, plain),
+}
+_OF_JEPSENS_SET: Final = {
+    **RESULTS["set"],
+    "read": ResultShape(None, [3, 7], optional(many(plain))),
+}
+"""In Jepsen, a read of nil has found no element."""
 
 
 def check_model(workload: str, model: str | None) -> None:
@@ -109,17 +121,44 @@ def check_model(workload: str, model: str | None) -> None:
 
 
 def judge(found: Completed, options: AnalysisOptions) -> Verdict:
-    """Check a history that was read from a file. Raise ValueError if it does not fit the
-    workload."""
+    """Check a history that was read from a file. Raise ValueError if it does not fit the workload.
+
+    A result of the wrong shape says nothing about the system. So an anomaly counts only if it stays
+    when the outcomes of such operations are unknown.
+    """
+    verdict = _judge(found, options)
+    if verdict.valid is not False:
+        return verdict
+    readable = odd_values.without_odd_results(found.history, _results(found, options))
+    if readable is None:
+        return verdict
+    history, reason = readable
+    verdict = _judge(found._replace(history=history), options)
+    if reason is not None:
+        verdict.doubt(reason)
+    return verdict
+
+
+def _results(found: Completed, options: AnalysisOptions) -> Mapping[str, ResultShape]:
+    name = ALIASES.get(options.workload, options.workload)
+    if name in ("register", "cas-register"):
+        return RESULTS["register"] if _is_keyed(found.history) else _OF_ONE_REGISTER
+    if name == "set-full":
+        return _OF_JEPSENS_SET
+    return {} if name in CHECKERS else results_of(WORKLOADS[name]())
+
+
+def _judge(found: Completed, options: AnalysisOptions) -> Verdict:
     history, name = found.judged(), ALIASES.get(options.workload, options.workload)
     checker = CHECKERS.get(name)
     if name == "register" and (options.initial is not None or not _is_keyed(history)):
         checker = _REGISTER
     elif name == "cas-register":
         history = knossos.without_empty_reads(history, keyed=_is_keyed(history))
+    check = partial(judging.judge, history, other_faults=found.other_faults())
     if checker is not None:
-        return judging.judge(history, _Judged(checker, options), recovers=False)
-    return judging.judge(history, WORKLOADS[name](), options.model, recovers=found.is_ours)
+        return check(_Judged(checker, options), recovers=False)
+    return check(WORKLOADS[name](), options.model, recovers=found.is_ours)
 
 
 class _Judged:

@@ -2,7 +2,7 @@
 
 `workload` has the interface, and `bases` the base classes. `results` defines what clients have to
 return, using `shapes`. `judging` adds the checks that apply to every workload, and `odd_values`
-explains a history that a checker cannot read. `workers` has the loop that drives one client.
+deals with values that a checker cannot read. `workers` has the loop that drives one client.
 
 - For logs like Kafka's: `queue`, `copy`, `offsets`, `share`, `table` and `admin`.
 - For delay topics: `delay`. For queues without offsets: `total_queue`. For a schema registry:

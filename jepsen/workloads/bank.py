@@ -8,6 +8,7 @@ from jepsen.checkers import bank
 from jepsen.checkers.expectations import Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import OK, Op
+from jepsen.workloads.bases import ReadsAll
 from jepsen.workloads.workload import Invocation
 
 ACCOUNTS: Final = tuple(range(8))
@@ -15,7 +16,7 @@ BALANCE: Final = 10
 """The initial balance of each account."""
 
 
-class BankWorkload:
+class BankWorkload(ReadsAll):
     """A workload that transfers money between accounts, and checks that the total never changes."""
 
     client: ClassVar[str] = "bank"
@@ -23,6 +24,7 @@ class BankWorkload:
     expects = Expects(writes=["transfer"], reads=["read"], conditional=["transfer"], setup=["open"])
 
     def __init__(self) -> None:
+        super().__init__()
         self._opened = False
 
     def next(self, process: int, random: Random) -> Invocation:
@@ -36,10 +38,11 @@ class BankWorkload:
     def next_read(self, process: int, random: Random) -> Invocation | None:
         return ("read", list(ACCOUNTS)) if self._opened else None
 
-    def last(self, process: int) -> Invocation | None:
-        """Return None: no final read is needed, since every read shows all balances."""
+    def final_reads(self) -> list[Invocation]:
+        return [("read", list(ACCOUNTS))] if self._opened else []
 
     def ended(self, op: Op) -> None:
+        super().ended(op)
         if op.type == OK and op.f == "open":
             self._opened = True
 

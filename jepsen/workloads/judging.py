@@ -10,11 +10,13 @@ from jepsen.checkers.coverage import Coverage
 from jepsen.checkers.expectations import expects_of
 from jepsen.checkers.refusals import Refusals
 from jepsen.checkers.send_order import SendOrder
+from jepsen.checkers.service import ServedOperations
 from jepsen.checkers.verdict import Verdict, merged
 from jepsen.clients.client import Unsuitable
 from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import Op
 from jepsen.workloads import odd_values
+from jepsen.workloads.bases import ReadsAll
 from jepsen.workloads.results import results_of
 
 UNDECIDED: Final = "the workload's checker cannot decide: see its figures"
@@ -29,7 +31,12 @@ class Judge(Protocol):
 
 @gc_disabled()
 def judge(
-    history: Iterable[Op], workload: Judge, model: str | None = None, *, recovers: bool = True
+    history: Iterable[Op],
+    workload: Judge,
+    model: str | None = None,
+    *,
+    recovers: bool = True,
+    other_faults: Sequence[Op] = (),
 ) -> Verdict:
     """Check a history, and return a verdict that also says what was checked, and how much.
 
@@ -38,10 +45,11 @@ def judge(
     is unknown.
 
     `model` replaces the workload's `consistency_model`. If `recovers` is false, the history may end
-    during a fault, as those of other programs do.
+    during a fault, as those of other programs do. `other_faults` are the lines of such a program's
+    nemesis, which only tell where the setup ends.
     """
     try:
-        return _judge(history, workload, model, recovers=recovers)
+        return _judge(history, workload, model, other_faults, recovers=recovers)
     except odd_values.ERRORS as error:
         reason = odd_values.explanation(history, results_of(workload), error)
         if reason is None:
@@ -51,7 +59,14 @@ def judge(
     return verdict
 
 
-def _judge(history: Iterable[Op], workload: Judge, model: str | None, *, recovers: bool) -> Verdict:
+def _judge(
+    history: Iterable[Op],
+    workload: Judge,
+    model: str | None,
+    other_faults: Sequence[Op],
+    *,
+    recovers: bool,
+) -> Verdict:
     if model is not None and hasattr(workload, "consistency_model"):
         workload.consistency_model = model
     expects = expects_of(workload)
@@ -65,7 +80,9 @@ def _judge(history: Iterable[Op], workload: Judge, model: str | None, *, recover
     of_recovery = [recovery.read, refusals.read] * recovers
     sends = SendOrder()
     of_sends = [sends.read] * ("send" in results_of(workload))
-    shared = _Shared(history, [coverage.read, requests.read, *of_recovery, *of_sends])
+    service = ServedOperations(expects, other_faults)
+    readers = [coverage.read, service.read, requests.read, *of_recovery, *of_sends]
+    shared = _Shared(history, readers)
     try:
         promises = workload.judge(history if isinstance(history, Sequence) else shared)
     except ValueError:  # a checker may take a wrong answer for a history of another workload
@@ -87,7 +104,10 @@ def _judge(history: Iterable[Op], workload: Judge, model: str | None, *, recover
     said = {"checked": checks or f"the rules of {type(workload).__name__}"}
     verdict.figures = said | {"succeeded": coverage.figures()} | verdict.figures
     reads_last = getattr(workload, "reads_last", False)
-    for gap in coverage.gaps(needs_both=checks is not None, reads_last=reads_last):
+    gaps = list(coverage.gaps(needs_both=checks is not None, reads_last=reads_last))
+    if isinstance(workload, ReadsAll):
+        gaps = gaps or list(coverage.abandoned_reads())
+    for gap in gaps or service.gaps():
         verdict.doubt(gap)
     if verdict.valid is None and not verdict.doubts():
         verdict.doubt(UNDECIDED)
@@ -99,7 +119,9 @@ class _Shared:
     slow. During the first iteration, each chunk of operations is also passed to the callbacks in
     `readers`."""
 
-    def __init__(self, history: Iterable[Op], readers: list[Callable[[list[Op]], None]]) -> None:
+    def __init__(
+        self, history: Iterable[Op], readers: Sequence[Callable[[list[Op]], None]]
+    ) -> None:
         self._history, self._readers = history, readers
         self._parts, self._has_begun = self._first_loop(), False
 

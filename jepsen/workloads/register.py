@@ -8,6 +8,7 @@ from jepsen.checkers import linearizability, models
 from jepsen.checkers.expectations import Expects, first_item
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, Op
+from jepsen.workloads.bases import ReadsAll
 from jepsen.workloads.workload import Invocation
 
 KEYS: Final = 3
@@ -23,7 +24,7 @@ runs without clients that only read.
 """
 
 
-class RegisterWorkload:
+class RegisterWorkload(ReadsAll):
     """A workload that reads, writes and compare-and-sets registers, and checks linearizability."""
 
     client: ClassVar[str] = "register"
@@ -33,7 +34,9 @@ class RegisterWorkload:
     )
 
     def __init__(self) -> None:
+        super().__init__()
         self._calls = 0
+        self._written: set[int] = set()
         self._readers: set[int] = set()
 
     def next(self, process: int, random: Random) -> Invocation:
@@ -44,6 +47,7 @@ class RegisterWorkload:
         if f == "read" or process in self._readers:
             return "read", [key, None]
         if f == "write":
+            self._written.add(key)
             return f, [key, random.randrange(VALUES)]
         return f, [key, [random.randrange(VALUES), random.randrange(VALUES)]]
 
@@ -53,12 +57,14 @@ class RegisterWorkload:
     def _key(self, random: Random) -> int:
         return self._calls // (KEYS * CALLS) * KEYS + random.randrange(KEYS)
 
-    def last(self, process: int) -> Invocation | None:
-        """Return None: no final read is needed, since every read shows a register's whole state."""
+    def final_reads(self) -> list[Invocation]:
+        keys = sorted(self._written) if self._calls else []  # Otherwise all writes have failed.
+        return [("read", [key, None]) for key in keys]
 
     def ended(self, op: Op) -> None:
         """Count a completed operation toward the limit after which its key is replaced by a new
         one. Failed operations do not count, so that keys stay in use while the system is down."""
+        super().ended(op)
         self._calls += op.type != FAIL
 
     def judge(self, history: Iterable[Op]) -> Verdict:

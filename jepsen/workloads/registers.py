@@ -1,6 +1,7 @@
 """Transactions that write registers and read them: Elle's rw-register, and Jepsen's long fork."""
 
 from collections.abc import Iterable
+from itertools import islice
 from random import Random
 from typing import ClassVar, Final
 
@@ -8,8 +9,8 @@ from jepsen.checkers.expectations import Expects
 from jepsen.checkers.transactions import long_fork, registers
 from jepsen.checkers.transactions.isolation import STRICT
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import Op
-from jepsen.workloads.bases import KeyTransactions
+from jepsen.histories.operation import RUN, Op
+from jepsen.workloads.bases import KeyTransactions, ReadsAll
 from jepsen.workloads.workload import Invocation
 
 WRITES: Final = 16
@@ -38,20 +39,21 @@ class RwRegister(KeyTransactions):
         return registers.judge(history, model=self.consistency_model)
 
 
-class LongFork:
+class LongFork(ReadsAll):
     """A workload that looks for two reads that saw two writes in opposite orders.
 
     Each key is written once, while other transactions read its group of keys in any order.
     """
 
     client: ClassVar[str] = "rw-register"
-    checks: ClassVar[str] = "reads agree on the order of writes"
+    checks: ClassVar[str] = "reads agree on the order of writes, and no write is lost"
     consistency_model = STRICT
     expects = Expects(
         writes=["w"], reads=["r"], has_parts=True, needs={"no read saw a write": _saw_a_write}
     )
 
     def __init__(self) -> None:
+        super().__init__()
         self._key = -1
         """The key of the latest write. Each write uses the next one."""
 
@@ -67,12 +69,10 @@ class LongFork:
             ["r", key, None] for key in random.sample(range(first, first + GROUP), GROUP)
         ]
 
-    def last(self, process: int) -> Invocation | None:
-        """Return None: there are no final reads, since only reads during the writes can
-        disagree."""
-
-    def ended(self, op: Op) -> None:
-        """Do nothing, since the next operations do not depend on outcomes."""
+    def final_reads(self) -> list[Invocation]:
+        firsts = range(0, self._key + 1, GROUP)
+        return [("txn", [["r", first + n, None] for n in range(GROUP)]) for first in firsts]
 
     def judge(self, history: Iterable[Op]) -> Verdict:
-        return long_fork.judge(history, model=self.consistency_model)
+        is_run = any(op.f == RUN for op in islice(history, 1))
+        return long_fork.judge(history, model=self.consistency_model, has_final_reads=is_run)

@@ -5,7 +5,7 @@ the shape but does not answer its request is an anomaly (`jepsen.checkers.answer
 
     python -m jepsen.workloads.results
 
-prints the table of docs/jepsen/adapters.md.
+prints the table of docs/reference/suite-adapters.md.
 """
 
 import sys

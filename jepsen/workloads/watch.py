@@ -1,7 +1,8 @@
 """The workload `watch`: clients change several keys of a key-value store in one transaction, and
 watch for these changes.
 
-A new client resumes watching at a revision that another client has reached.
+A new client resumes watching at a revision that another client has reached. The final watches
+begin at the first revision, unless that fails: a store may discard old events.
 """
 
 from collections import deque
@@ -41,6 +42,9 @@ class WatchWorkload:
         self._places = deque([0], PLACES)
         """Revisions that watches have reached recently."""
         self._reached: dict[int | str, int] = {}
+        self._is_ending = False
+        self._has_old_events = True
+        """False once a final watch has failed."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if random.random() < 0.5:
@@ -54,17 +58,23 @@ class WatchWorkload:
         return "watch", random.choice(self._places) if position is None else position
 
     def last(self, process: int) -> Invocation | None:
-        reached = self._reached.get(process, self._places[0])
+        self._is_ending = True
+        reached = self._reached.get(process, 0 if self._has_old_events else self._places[0])
         return None if reached >= self._newest else ("watch", reached)
 
     def ended(self, op: Op) -> None:
         if op.type != OK:
+            if self._is_ending:
+                self._has_old_events = False
+                if self._reached.get(op.process, 0) < self._places[0]:
+                    self._reached.pop(op.process, None)
             return
         revision = op.value["revision"]
         self._newest = max(self._newest, revision)
         if op.f == "watch":
             self._reached[op.process] = revision
-            self._places.append(revision)
+            if not self._is_ending:
+                self._places.append(revision)
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return watches.judge(history)

@@ -11,6 +11,7 @@ from jepsen.checkers.answers import shown
 from jepsen.checkers.expectations import UNDECLARED, Expects, expects_of
 from jepsen.clients.client import AsyncClient, Failed, Unknown, Unsuitable
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op
+from jepsen.workloads.bases import ReadsAll
 from jepsen.workloads.workload import Invocation, Workload
 
 RECOVERY_S: Final = 40.0
@@ -25,6 +26,8 @@ DRAWS_MAX: Final = 100
 """A client that should only write asks the workload this often for an operation that writes."""
 LAST_S: Final = 60.0
 """The final reads after the heal must finish within this many seconds."""
+LAST_READ_S: Final = 0.02
+"""Each final read of a `ReadsAll` adds this to that limit, because a long run has many."""
 
 
 class Awaited:
@@ -195,7 +198,8 @@ class ClientWorker:
         """Run the workload's final reads, which fetch all data after the faults have ended. If they
         take too long, record the next read as invoked but never completed, and give up."""
         context = self._context
-        give_up_ns = context.now_ns() + LAST_S * 1e9
+        count = len(context.workload.final_reads()) if isinstance(context.workload, ReadsAll) else 0
+        give_up_ns = context.now_ns() + (LAST_S + count * LAST_READ_S) * 1e9
         while (returned := context.workload.last(self._process)) is not None:
             wanted = _invocation("last", returned)
             if context.now_ns() >= give_up_ns:

@@ -28,7 +28,7 @@ def _models() -> Iterator[tuple[str, frozenset[str]]]:
         session = weak | {f"{cycle}-process" for cycle in weak & _CYCLES}
         strong = session | {f"{cycle}-realtime" for cycle in weak & _CYCLES}
         if "G-single" in weak:
-            strong |= {"lost-append"}
+            strong |= {"lost-append", "lost-write"}
         if name == "serializable":
             yield "repeatable-read", weak - {"internal"}  # Adya's: they differ in predicates
         yield name, weak

@@ -5,7 +5,7 @@ Each key is written once: `[["w", key, value]]`. Keys form groups, and a read ha
 must have all that the other has.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, pairwise
 from typing import Any
 
@@ -15,19 +15,24 @@ from jepsen.checkers.transactions.explanations import AnomalyFinding, examples
 from jepsen.checkers.transactions.isolation import STRICT, verdict_of
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.garbage_collection import gc_disabled
-from jepsen.histories.operation import FAIL, OK, Op
+from jepsen.histories.operation import FAIL, OK, Op, mention
 
 _Reads = dict[frozenset[tuple[Any, Any]], int]
 """The first transaction that read each combination of keys and values."""
 
 
 @gc_disabled()
-def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
+def judge(history: Iterable[Op], *, model: str = STRICT, has_final_reads: bool = False) -> Verdict:
     """Check that no two reads saw two writes in opposite orders (a long fork). Raises ValueError if
-    a key is written twice, or is read together with different sets of keys."""
+    a key is written twice, or is read together with different sets of keys.
+
+    With `has_final_reads`, the reads after the last write must have all acknowledged writes.
+    """
     txns = HistoryTransactions(history)
     writes: dict[Any, tuple[Any, int, str]] = {}
     groups: dict[frozenset[Any], _Reads] = {}
+    latest: dict[Any, tuple[int, Any]] = {}
+    """The last transaction that read each key, and the value that it got."""
     for number, type_, parts in txns.read():
         read = {}
         for f, key, value in parts:
@@ -38,18 +43,25 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
         if read and type_ == OK:
             seen = frozenset([each for each in read.items() if each[1] is not None])
             groups.setdefault(frozenset(read), {}).setdefault(seen, number)
+            latest.update((key, (number, value)) for key, value in read.items())
     if sum(map(len, groups)) > len(frozenset().union(*groups)):
         raise ValueError(
             "a key is read in different groups of keys, but the long-fork checker needs each key "
             "to be always read with the same others: check it as rw-register"
         )
+    lost = list(_lost(latest, writes, txns.first)) if has_final_reads else []
     found = chain(
+        lost,
         chain.from_iterable(map(_forks, groups.values())),
         chain.from_iterable(_unwritten(reads, writes) for reads in groups.values()),
     )
     anomalies, count = examples(found, txns)
     figures = {"transactions": len(txns), "groups": len(groups), "anomalies": count}
     verdict = verdict_of(model, anomalies, figures, has_reads=bool(groups))
+    if "lost-write" in verdict.anomalies:
+        pairs = [each.transactions for each in lost]
+        calls = txns.calls(set(chain.from_iterable(pairs)))
+        verdict.lose((mention(calls[w].invoke), mention(calls[r].invoke)) for w, r in pairs)
     if verdict.valid:
         _doubt_unseen(verdict, groups.values(), writes)
     return verdict
@@ -70,6 +82,20 @@ def _doubt_unseen(
     done = [number for _, number, type_ in writes.values() if type_ == OK]
     if 2 * (unseen := sum(number > last for number in done)) > len(done):
         verdict.doubt(f"no read shows the last {unseen} of {len(done)} writes")
+
+
+def _lost(
+    latest: Mapping[Any, tuple[int, Any]],
+    writes: Mapping[Any, tuple[Any, int, str]],
+    first_after: Sequence[int],
+) -> Iterator[AnomalyFinding]:
+    last_writer = max((writer for _, writer, _ in writes.values()), default=0)
+    for key, (value, writer, type_) in writes.items():
+        reader, found = latest.get(key, (0, value))
+        is_final = reader > last_writer and reader >= first_after[writer]
+        if type_ == OK and found is None and is_final:
+            text = f"T1 wrote {value!r} to {label(key)}, but T2's final read lacks it"
+            yield AnomalyFinding("lost-write", text, (writer, reader), key)
 
 
 def _forks(reads: _Reads) -> Iterator[AnomalyFinding]:

@@ -83,8 +83,8 @@ def test_it_says_what_does_not_fit() -> None:
     assert judge(history(text), REGISTER).anomalies["nonlinearizable"] == [
         "read 3 (process 3) at 0.000000 s is not linearizable: after the operations completed "
         "before it, the state is 1 or 2 or 4. The longest order has 2 operations and results in 2. "
-        "It ends with: write 1 (process 0), write 2 (process 1). It cannot continue with: read 3 "
-        "(process 3)"
+        "It ends with: write 1 (process 0), write 2 (process 1) at 0.000000 s. "
+        "It cannot continue with: read 3 (process 3)"
     ]
 
 

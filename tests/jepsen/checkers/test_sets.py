@@ -26,7 +26,10 @@ from tests.jepsen.checkers.histories import history
 def test_what_becomes_of_elements(text: str, valid: bool, anomalies: dict[str, Any]) -> None:
     verdict = judge(history(text))
     found = verdict.anomalies.items()
-    elements = {name: [int(each.split()[0]) for each in examples] for name, examples in found}
+    elements = {
+        name: [int(each.removeprefix("element ").split()[0]) for each in examples]
+        for name, examples in found
+    }
     assert (verdict.valid, elements) == (valid, anomalies)
     assert all("'s read at 0.000000 s" in each for _, some in found for each in some)
 

@@ -137,7 +137,7 @@ def test_each_example_has_a_meaning_and_links_to_its_lines() -> None:
     found = page("register", ops, linearizability.judge(ops, REGISTER, keyed=True))
     assert MEANINGS["nonlinearizable"][1:] in found.text
     assert "In the timeline: process 1 at 0.000007 s" in found.text
-    assert found.links == found.targets == ["line-2"]
+    assert found.links[::-1] == found.targets == ["line-0", "line-2"]
 
 
 def test_a_drawing_shows_where_long_reads_differ() -> None:

@@ -1,12 +1,17 @@
 """Histories in the forms of other programs."""
 
+import json
+from random import Random
+
 import pytest
 
 from jepsen.histories.foreign import completed
 from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, RUN, Op
 from jepsen.reports.fault_windows import windows
 from jepsen.tools.analysis import AnalysisOptions, check_model, judge
+from jepsen.workloads import WORKLOADS
 from tests.jepsen.checkers.histories import history
+from tests.jepsen.workloads.loop import Loop, sound
 
 WRITES = '0 ok txn [["write", "x", 1], ["write", "y", 1]]; 1 ok txn [["read", "y", %s]]'
 
@@ -104,8 +109,66 @@ def test_a_workload_must_not_check_more_than_the_model_promises():
 
 def test_only_our_runs_must_end_with_writes_that_succeed():
     failures = "; ".join(["0 fail write [1, 2]"] * 40)
-    ops = history(f"0 ok write [1, 1]; 0 ok read [1, 1]; {failures}")
+    ops = history("0 ok write [1, 1]; 0 ok read [1, 1];" * 10 + failures)
     ops = [op._replace(time=place * 10**9) for place, op in enumerate(ops)]
     assert judge(completed(ops), AnalysisOptions("register")).valid
     ours = [Op(INFO, NEMESIS, RUN), *ops, Op(INFO, NEMESIS, RUN, "done", ops[-1].time)]
     assert set(judge(completed(ours), AnalysisOptions("register")).anomalies) == {"stuck"}
+
+
+def timed(text):
+    """A history of Jepsen, in which `start` and `stop` are lines of its nemesis."""
+    ops = []
+    for line in text.split(";"):
+        is_fault = line.strip() in ("start", "stop")
+        ops += [Op(INFO, NEMESIS, line.strip(), "all")] if is_fault else history(line)
+    return [op._replace(time=1 + number * 10**8) for number, op in enumerate(ops)]
+
+
+SETUP, FAILURES = "0 ok write 1; 0 ok read 1", ";".join(["0 fail write 2; 0 fail read"] * 30)
+IDLE = "no operation succeeded between the first fault and the final reads"
+
+
+@pytest.mark.parametrize(
+    ("text", "doubt"),
+    [
+        (f"{SETUP}; start; {FAILURES}; stop; {FAILURES}", IDLE),
+        (f"{SETUP}; start; {FAILURES}; stop; 1 ok read 1; 2 ok read 1", IDLE),
+        (f"{SETUP}; start; 3 info write 2; stop; 1 ok read 1; 0 fail write 2", IDLE),
+        (f"{SETUP}; {FAILURES}; 1 ok read 1", "none of the last 30 of 31 writes succeeded"),
+        (f"{FAILURES}; {FAILURES}; {SETUP}", "only 2 of 122 operations succeeded"),
+        (f"{SETUP}; start; {FAILURES}; stop; {SETUP}; start; {FAILURES}; stop; 1 ok read 1", None),
+        (f"{SETUP}; start; 1 ok read 1; {FAILURES}; stop; 1 ok read 1", None),
+        (f"{SETUP}; start; stop; 1 ok read 1", None),
+        (f"{FAILURES}; {SETUP}", None),
+    ],
+)
+def test_more_than_the_setup_and_the_final_reads_must_succeed(text, doubt):
+    verdict = judge(completed(timed(text)), AnalysisOptions("register"))
+    assert (verdict.valid, verdict.doubts()) == ((None, [doubt]) if doubt else (True, []))
+
+
+@pytest.mark.parametrize("name", WORKLOADS)
+def test_no_unknown_outcome_or_unreadable_result_makes_a_correct_system_invalid(name):
+    ops = Loop(WORKLOADS[name](), sound(name), calls=60).run(Random(1))
+    ops = [Op(*each) for each in json.loads(json.dumps(ops))]
+    places = {op.f: place for place, op in enumerate(ops) if op.type == OK and place < 100}
+    for f, place in places.items():
+        is_needed_later = (name, f) == ("share", "poll")  # Its records are acknowledged.
+        changes = [{"value": [[{"error": "?"}]]}, {"value": {"error": "?"}}]
+        changes += [{"type": INFO, "value": ops[place - 1].value}] * (not is_needed_later)
+        for change in changes:
+            changed = [*ops[:place], ops[place]._replace(**change), *ops[place + 1 :]]
+            assert judge(completed(changed), AnalysisOptions(name)).valid is not False, (f, change)
+
+
+@pytest.mark.parametrize(
+    ("text", "valid"),
+    [
+        ('0 ok add 1; 1 ok read [1]; 2 ok read "timeout"', None),
+        ('0 ok add 1; 1 ok read "timeout"; 2 ok read []', False),
+        ("0 ok add [1, 2]; 1 ok read [[1, 2]]; 2 ok read [[3, 4]]", False),
+    ],
+)
+def test_an_unreadable_result_hides_no_other_anomaly(text, valid):
+    assert judge(completed(history(text)), AnalysisOptions("set-full")).valid is valid
