@@ -1,19 +1,12 @@
-"""Injects faults into the disk of one node: errors, power loss, flipped bits and truncated
-files."""
+"""Injects faults into the disk of one of quorate's own nodes: errors and power loss."""
 
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from random import Random
-from typing import Final
 
 from jepsen.disks import unsynced_pages
 from jepsen.disks.fault_flags import COUNT, MET, map_flags
-
-NO_FILES: Final = "no files"
-"""Reported when there is no file to damage, as when a replaced node has not started yet."""
-LARGEST: Final = 10
-"""Only this many of the largest files are damaged: damage to small ones would rarely be noticed."""
 
 
 class NodeDisk:
@@ -70,42 +63,8 @@ class NodeDisk:
         shutil.rmtree(self._undo)
         self._undo.mkdir()
 
-    def rot(self, random: Random) -> str:
-        """Flip a bit in a random large file, and return its name and position. The node must be
-        down."""
-        if (found := self._some(random)) is None:
-            return NO_FILES
-        path, size = found
-        at = random.randrange(size)
-        with path.open("r+b") as file:
-            file.seek(at)
-            (byte,) = file.read(1)
-            file.seek(at)
-            file.write(bytes([byte ^ 1 << random.randrange(8)]))
-        return f"{path.relative_to(self.files)} at {at}"
-
-    def truncate(self, random: Random) -> str:
-        """Truncate a random large file, and return its name and new size. The node must be down."""
-        if (found := self._some(random)) is None:
-            return NO_FILES
-        path, size = found
-        size = random.randrange(size)
-        with path.open("r+b") as file:
-            file.truncate(size)
-        return f"{path.relative_to(self.files)} to {size}"
-
     def _all(self) -> Iterator[Path]:
         return (path for path in self.files.rglob("*") if path.is_file())
-
-    def _some(self, random: Random) -> tuple[Path, int] | None:
-        """Pick one of the node's largest files at random, to damage it. Return its path, and its
-        size without the preallocated zeros at its end; None if no file has data."""
-        sizes = {path: len(path.read_bytes().rstrip(b"\0")) for path in self._all()}
-        largest = sorted(filter(sizes.get, sizes), key=lambda path: (-sizes[path], path))[:LARGEST]
-        if not largest:
-            return None
-        path = random.choice(largest)
-        return path, sizes[path]
 
 
 def _take_all_back(path: Path, found: list[unsynced_pages.UndoRecord]) -> None:

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
+from jepsen.clients.client import Unsuitable
 from jepsen.disks.disk import NodeDisk
 from jepsen.disks.volumes import Volumes
 
@@ -28,18 +29,32 @@ class Disks:
         """The only node whose files may get flipped bits or be truncated, or None. This node is
         exempt from power loss, after which the damage could pass for a torn write and go undetected
         (see `raftlog.disk`)."""
+        self.damaged: int | None = None
+        """The node `rotten`, once one of its files has been damaged. It may refuse to serve."""
 
-    def prepare(self, *, rot: bool = False) -> str:
-        """Give each node a disk into which faults can be injected. With `rot`, also choose the one
-        node whose files may be corrupted.
+    def prepare(self) -> str:
+        """Give each node a disk into which faults can be injected.
 
         Return the reason if disk faults are impossible, and else "".
         """
         if not self._reason and not self._disks:
             self._disks = {node: self._new(str(node)) for node in self._nodes}
-        if rot:
-            self.rotten = max(self._nodes)
         return self._reason
+
+    def prepare_damage(self) -> str:
+        """Choose the node whose files may be damaged. Return why none can be, or else ""."""
+        reason = self.prepare() if self.volumes is None else self.volumes.directories.locate()
+        if not reason:
+            self.rotten = max(self._nodes)
+        return reason
+
+    def data_directory(self, node: int) -> Path:
+        """Return the node's directory. Raise Unsuitable if it has become a link to elsewhere."""
+        if self.volumes is None:
+            return self._disks[node].files
+        if reason := self.volumes.directories.locate():
+            raise Unsuitable(reason)
+        return self.volumes.directories.paths[node]
 
     def _new(self, node: str) -> NodeDisk:
         return NodeDisk(self._directory / f"{node}.disk", self._directory / node)

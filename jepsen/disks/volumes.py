@@ -7,11 +7,11 @@ import subprocess
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
-from itertools import permutations
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from jepsen.clients.client import Unsuitable
+from jepsen.disks.data_directories import DataDirectories
 from jepsen.disks.mounts import MountedImage
 from raftlog.system import mount_namespace
 
@@ -19,7 +19,6 @@ IMAGE_BYTES: Final = 16 << 30
 """An image is sparse, so it takes only the space that its node has written to."""
 COMMAND_S: Final = 300.0
 MKFS: Final = ("mkfs.ext4", "-q", "-F", "-m0", "-Elazy_itable_init,lazy_journal_init")
-NO_DIRECTORY: Final = "its adapter names no data directory: give it `data_directory(node)`"
 log = logging.getLogger(__name__)
 
 
@@ -107,12 +106,9 @@ class Volumes:
         data_directory: Callable[[int], Path | None],
         reason: str = "",
     ) -> None:
-        """`directory` is the run's, and `data_directory` the adapter's method. `reason` says why
-        these nodes cannot have volumes in any case."""
-        self._reason = reason
+        """The arguments are those of `DataDirectories`."""
+        self.directories = DataDirectories(directory, nodes, data_directory, reason)
         self._directory = directory
-        self._nodes = nodes
-        self._data_directory = data_directory
         self._paths: dict[int, Path] = {}
         self._volumes: dict[int, ImageVolume] = {}
         self._were_used: set[bool] = set()
@@ -122,25 +118,11 @@ class Volumes:
 
         Call this before any thread is started that will start nodes or inject faults.
         """
-        if self._reason or self._paths:
-            return self._reason
-        paths = {}
-        for node in self._nodes:
-            if (named := self._data_directory(node)) is None:
-                return NO_DIRECTORY
-            paths[node] = (self._directory / named).resolve()
-        if reason := self._misplaced(paths) or missing(self._directory):
+        if self._paths:
+            return ""
+        if reason := self.directories.locate() or missing(self._directory):
             return reason
-        self._paths = paths
-        return ""
-
-    def _misplaced(self, paths: dict[int, Path]) -> str:
-        for node, path in paths.items():
-            if self._directory not in path.parents:
-                return f"the data directory of node {node}, {path}, is not below {self._directory}"
-        for one, other in permutations(paths, 2):
-            if paths[one].is_relative_to(paths[other]):
-                return f"nodes {one} and {other} share the data directory {paths[other]}"
+        self._paths = self.directories.paths
         return ""
 
     def provide(self, node: int) -> None:

@@ -3,7 +3,7 @@
 `schedule` has the base class `Fault`, and draws faults from the seed. `processes` has faults of
 nodes, and `network` those of links; `clients`, `disks`, `clocks`, `transfers`, `reassignments`,
 `replacements` and `commands` are named after their faults. `targets` selects the affected nodes.
-`Fault.end` and `System.heal` end a fault.
+`Fault.end` and `System.heal` end a fault. `replays` schedules the faults of an earlier run.
 
 Each fault checks whether it had an effect, and returns that as `evidence`. `inconclusive` words the
 reasons why the faults of a run have tested too little.

@@ -1,5 +1,6 @@
 """Faults of wall clocks, which must not affect elections or acknowledgements."""
 
+from collections.abc import Mapping
 from typing import Any, Final
 
 from jepsen.checkers.wall_clocks import DRIFT_EVERY_S
@@ -30,8 +31,18 @@ class ClockFault(Fault):
         count = GROUPS[self.random.choice(list(GROUPS))](len(nodes))
         how = self.variant or self.random.choice(self.variants)
         longest = JUMP_S if how == "jump" else DRIFT_S
+        steps = {node: self.random.uniform(-longest, longest) for node in nodes[:count]}
+        return self.repeat(system, [how, steps])
+
+    def moved(self, targets: Any, successors: Mapping[int, int]) -> Any:
+        how, steps = targets
+        if how not in self.variants or not all(abs(step) <= JUMP_S for step in steps.values()):
+            raise ValueError(f"{targets} is no fault of clocks")
+        return [how, {successors[int(node)]: step for node, step in steps.items()}]
+
+    def repeat(self, system: System, targets: Any) -> Any:
+        how, self._steps = targets
         self._drifts = how == "drift"
-        self._steps = {node: self.random.uniform(-longest, longest) for node in nodes[:count]}
         self._wrong = dict.fromkeys(self._steps, 0.0)
         self._go_on(system)
         return [how, {str(node): round(step, 1) for node, step in sorted(self._steps.items())}]

@@ -1,13 +1,14 @@
 """Full, slow and failing disks, power loss, and damaged files."""
 
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from pathlib import Path
 from typing import Any, ClassVar, Final
 
-from jepsen.disks.disk import NO_FILES, NodeDisk
+from jepsen.disks import damage
 from jepsen.disks.fault_flags import ERROR, FULL, SLOW
 from jepsen.disks.volumes import Volumes
-from jepsen.faults.evidence import Evidence, named, on_nodes
+from jepsen.faults.evidence import Evidence, named, on_nodes, states
 from jepsen.faults.processes import NodeFault, kill
 from jepsen.faults.schedule import Fault
 from jepsen.systems.system import System
@@ -72,8 +73,8 @@ class PowerFault(DiskFullFault):
         volumes = system.disks.volumes
         return system.disks.prepare() if volumes is None else volumes.prepare()
 
-    def choose(self, system: System) -> list[int]:
-        return [node for node in super().choose(system) if node != system.disks.rotten]
+    def allowed(self, system: System, nodes: list[int]) -> list[int]:
+        return [node for node in nodes if node != system.disks.rotten]
 
     def inject(self, system: System, nodes: list[int]) -> None:
         if system.disks.volumes is None:
@@ -124,25 +125,38 @@ class RotFault(Fault):
 
     @classmethod
     def prepare(cls, system: System) -> str:
-        return system.disks.prepare(rot=True)
+        return system.disks.prepare_damage()
 
     def begin(self, system: System) -> Any:
         node = system.disks.rotten
         assert node is not None
         system.kill(node)
-        place = self.damage(system.disks[node])
-        self._evidence = on_nodes(
-            [node] * (place != NO_FILES), "a file of {} has changed", f"node {node} has no files"
-        )
+        if states(system, [node])[node] not in ("down", None):
+            self._evidence = Evidence(False, f"processes of node {node} were still there")
+            return [node, damage.NO_FILES]
+        place = self.damage(system.disks.data_directory(node))
+        if place == damage.NO_FILES:
+            self._evidence = Evidence(False, f"node {node} has no files")
+        else:
+            system.disks.damaged = node
+            self._evidence = Evidence(True, f"a file of node {node} has changed")
         return [node, place]
 
-    def damage(self, disk: NodeDisk) -> str:
-        return disk.rot(self.random)
+    def moved(self, targets: Any, successors: Mapping[int, int]) -> Any:
+        return [successors[targets[0]]]
+
+    def repeat(self, system: System, targets: Any) -> Any:
+        if system.disks.damaged is None:  # Later damage stays with the same node.
+            system.disks.rotten = targets[0]
+        return self.begin(system)
+
+    def damage(self, directory: Path) -> str:
+        return damage.rot(directory, self.random)
 
 
 class Truncated(RotFault):
     """A file loses its end while its node is down. As with `RotFault`, only one node is ever
     affected."""
 
-    def damage(self, disk: NodeDisk) -> str:
-        return disk.truncate(self.random)
+    def damage(self, directory: Path) -> str:
+        return damage.truncate(directory, self.random)

@@ -26,6 +26,15 @@ LEADERS: Final = "leaders"
 """A run's statistics (`Verdict.figures`) have a remark under this key if no leader was seen to
 change during the run."""
 
+DAMAGED: Final = "damaged files"
+"""Under this key, a run's statistics name the node with damaged files, if the system is not known
+to work without that node."""
+NO_SERVICE: Final = (
+    "the system did not serve again after a node's files were damaged, so a loss could not show. "
+    "That is no anomaly: see the node's log, and use at least three nodes with replicas on all"
+)
+PARTLY_REPLAYED: Final = f"some faults could not be repeated: see `{NOT_INJECTABLE}`"
+
 _LONGER: Final = "raise --time-limit, or inject each fault in turn with --each 15"
 NO_FAULT: Final = "none of the requested faults is supported"
 NONE_INJECTED: Final = f"no fault was injected: {_LONGER}"

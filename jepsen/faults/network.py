@@ -1,6 +1,6 @@
 """Faults that cut links, or make them lossy or slow. `SHAPES` selects the affected links."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import cycle
 from random import Random
@@ -115,6 +115,16 @@ class PartitionFault(Fault):
         if self.variant == "bridge":
             # The first node is the bridge, and loses no link. The last is in the smaller half.
             nodes = [*nodes[1:], nodes[0]]
+        return self.repeat(system, [shape, *nodes])
+
+    def moved(self, targets: Any, successors: Mapping[int, int]) -> Any:
+        shape, *nodes = targets
+        if shape not in SHAPES or sorted(nodes) != sorted(successors):
+            raise ValueError(f"{targets} is no partition")
+        return [shape, *(successors[node] for node in nodes)]
+
+    def repeat(self, system: System, targets: Any) -> Any:
+        shape, *nodes = targets
         links = SHAPES[shape](nodes)
         self._traffic = TrafficEffect(system, self.effect, links)
         self._steps = cycle(self.steps(links, self.random))

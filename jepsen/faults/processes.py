@@ -1,9 +1,9 @@
 """Faults that kill, pause and restart nodes."""
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from random import Random
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from jepsen.faults.evidence import Evidence, of_both, of_kill, of_pause, states
 from jepsen.faults.network import PartitionFault, TrafficEffect, between
@@ -24,9 +24,23 @@ class NodeFault(Fault):
     variants = GROUPS
 
     def begin(self, system: System) -> list[int]:
-        self._nodes = self.choose(system)
+        return self._hit_nodes(system, self.choose(system))
+
+    def moved(self, targets: Any, successors: Mapping[int, int]) -> list[int]:
+        return sorted({successors[node] for node in targets})
+
+    def repeat(self, system: System, targets: Any) -> list[int]:
+        self.choose(system)  # `inject` then gets the same random numbers as after `begin`.
+        return self._hit_nodes(system, targets)
+
+    def _hit_nodes(self, system: System, nodes: list[int]) -> list[int]:
+        self._nodes = self.allowed(system, nodes)
         self.inject(system, self._nodes)
         return self._nodes
+
+    def allowed(self, system: System, nodes: list[int]) -> list[int]:
+        """Return those of the selected nodes that the fault may hit."""
+        return nodes
 
     def choose(self, system: System) -> list[int]:
         """Select the nodes to affect."""
@@ -160,5 +174,12 @@ class RestartFault(Fault):
     def begin(self, system: System) -> int:
         node = system.nodes[self._turn % len(system.nodes)]
         self._turn += 1
+        return self.repeat(system, node)
+
+    def moved(self, targets: Any, successors: Mapping[int, int]) -> int:
+        return successors[targets]
+
+    def repeat(self, system: System, targets: Any) -> int:
+        node: int = targets
         self._evidence = kill(system, [node], system.terminate)
         return node

@@ -1,5 +1,6 @@
 """The fault that replaces a member of the cluster by a new, empty one."""
 
+from collections.abc import Mapping
 from typing import Any
 
 from jepsen.clients.client import Failed, Unknown
@@ -21,9 +22,15 @@ class Replace(Fault):
     def begin(self, system: System) -> Any:
         """Replace one node by a new, empty one, and return `[node]`. If the request fails, return
         `[node, reason]`; the replacement is then retried when the faults are healed."""
+        return self.repeat(system, shuffled(system, self.random, leader_first=False))
+
+    def moved(self, targets: Any, successors: Mapping[int, int]) -> Any:
+        return [successors[targets[0]]]
+
+    def repeat(self, system: System, targets: Any) -> Any:
         node = system.disks.rotten  # the others must keep their data
         if node is None:
-            node = shuffled(system, self.random, leader_first=False)[0]
+            node = targets[0]
         self._node, self._erased, self._evidence = node, system.disks.erased[node], UNCHECKED
         try:
             system.replace(node)

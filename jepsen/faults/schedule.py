@@ -1,12 +1,13 @@
 """Defines the base class of faults, and the schedules that say when each is injected. The usual
 schedule repeatedly injects a random subset of the faults that the user has selected."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from math import inf
 from random import Random
 from typing import Any, ClassVar, Final, NamedTuple
 
 from jepsen.faults.evidence import UNCHECKED, Evidence
+from jepsen.histories.fault_words import GROUPS
 from jepsen.links.links import Effect
 from jepsen.systems.system import System
 
@@ -40,6 +41,7 @@ AIMED: Final = {
     "partition": ("partition:unheard", "partition:bridge"),
     "pause": ("pause:one",),
     "kill": ("kill:all",),
+    "power": ("power:all",),
 }
 """The variants of these faults that have broken most systems. They need the leader, some time, and
 healthy other nodes. The few random faults of a short run rarely have all three."""
@@ -50,8 +52,14 @@ RUN_S_MIN: Final = 30.0
 RANDOM_S_MIN: Final = 12.0
 """Without a time limit, random faults follow the aimed ones for at least this many seconds, and
 until both together have taken `RUN_S_MIN`."""
-ALL_KILLED: Final = "kill:all"
-ALL_KILLED_S: Final = 1.0
+ALL_DOWN: Final = ("kill:all", "power:all")
+ALL_DOWN_S: Final = 1.0
+"""Nothing happens while all nodes are down, so that is brief."""
+BEHIND_S: Final = 2.0
+"""In a sequence, followers miss the writes of this many seconds before the leader dies."""
+SEQUENCE_S: Final = 2.5
+SEQUENCES: Final = 2
+"""A follower that is behind may lose the race for the leadership, so it gets several chances."""
 
 
 class Fault:
@@ -81,6 +89,14 @@ class Fault:
         """Start the fault, and return the affected nodes or links."""
         raise NotImplementedError
 
+    def moved(self, targets: Any, successors: Mapping[int, int]) -> Any:
+        """Replace each node in what `begin` has returned by its successor, for `repeat`."""
+        return targets
+
+    def repeat(self, system: System, targets: Any) -> Any:
+        """Start the fault like `begin`, but on given targets, if it has a choice."""
+        return self.begin(system)
+
     def change(self, system: System) -> None:
         """Take the next step of a fault that changes while it lasts, such as flapping links. This
         is called every `changes_s` seconds."""
@@ -103,6 +119,17 @@ class Fault:
         return ()
 
 
+class FaultStep(NamedTuple):
+    """The time and the targets of one fault of a set, if they are not left to chance."""
+
+    offset_s: float
+    """Seconds since the first fault of the set began."""
+    targets: Any
+    seed: int | None = None
+    number: int | None = None
+    """In a replay, the seed and the number are those of the `Injection`."""
+
+
 class FaultSet(NamedTuple):
     """One item of a fault schedule: after `after_s` seconds without faults, the named `faults` are
     injected together, and last for `lasts_s` seconds."""
@@ -112,6 +139,11 @@ class FaultSet(NamedTuple):
     lasts_s: float
     awaits_failover: bool = False
     """Whether the faults go on beyond `lasts_s`, until they have outlasted a failover."""
+    steps: Sequence[FaultStep] = ()
+    """If given, each fault begins as its step says, and `lasts_s` counts from the first one."""
+    leader: int | None = None
+    """The node that the steps take for the leader. If the system names another one, all targets
+    move along. If it names none, any fault of the set takes this node for the leader."""
 
 
 def fault_sets(
@@ -126,7 +158,11 @@ def fault_sets(
 def at_pace(drawn: Iterable[FaultSet], pace: float) -> Iterator[FaultSet]:
     """Scale the schedule: with a pace of 2, faults are twice as frequent and last half as long."""
     for fault_set in drawn:
-        yield fault_set._replace(after_s=fault_set.after_s / pace, lasts_s=fault_set.lasts_s / pace)
+        yield fault_set._replace(
+            after_s=fault_set.after_s / pace,
+            lasts_s=fault_set.lasts_s / pace,
+            steps=[step._replace(offset_s=step.offset_s / pace) for step in fault_set.steps] or (),
+        )
 
 
 def failover_fault(names: Sequence[str]) -> str | None:
@@ -171,11 +207,46 @@ def aimed_faults(
             lasts_s.setdefault(variant, AIMED_FAILOVERS * failover_s if failover_s else ALONE_S)
     if nodes == 2:  # A bridge needs two other nodes.
         lasts_s.pop("partition:bridge", None)
-    if ALL_KILLED in lasts_s:  # Nothing happens while all nodes are down.
-        lasts_s[ALL_KILLED] = ALL_KILLED_S
+    lasts_s |= {name: ALL_DOWN_S for name in ALL_DOWN if name in lasts_s}
 
     wanted = (FaultSet(CALM_S[0], [name], seconds) for name, seconds in lasts_s.items())
     return list(at_pace(wanted, pace))
+
+
+def sequences(
+    names: Sequence[str], nodes: Sequence[int], pace: float, *, has_leader: bool, may_pause: bool
+) -> list[FaultSet]:
+    """Schedule the death of the leader, by `kill` or `power`, while followers are behind.
+
+    The followers are paused, so they campaign as soon as they resume. A run with `kill` and without
+    `pause` kills them instead. Without a known leader, each node is taken for it in turn.
+    """
+    found = []
+    for kind in ("kill", "power") if len(nodes) > 1 else ():
+        pauses = "pause" in names or (kind == "power" and may_pause)
+        faults = [f"{'pause' if pauses else kind}:minority", f"{kind}:one"]
+        for index in range(SEQUENCES if has_leader else len(nodes)) if kind in names else ():
+            behind = [nodes[index - 1 - each] for each in range(GROUPS["minority"](len(nodes)))]
+            steps = [FaultStep(0, behind), FaultStep(BEHIND_S, [nodes[index]])]
+            found.append(FaultSet(CALM_S[0], faults, SEQUENCE_S, steps=steps, leader=nodes[index]))
+    return list(at_pace(found, pace))
+
+
+def needs_leader(name: str) -> bool:
+    """Return whether it matters for a fault with a variant which node leads."""
+    return name.partition(":")[2] != "all"
+
+
+def at_each_node(
+    aimed: Sequence[FaultSet], names: Collection[str], nodes: Sequence[int]
+) -> list[FaultSet]:
+    """Repeat those aimed faults that are among `names`, with each node in the leader's place."""
+    found = []
+    for fault_set in aimed:
+        (name,) = fault_set.faults
+        leaders = nodes if name in names and needs_leader(name) else [None]
+        found += [fault_set._replace(leader=leader) for leader in leaders]
+    return found
 
 
 def fitting(aimed: Iterable[FaultSet], time_limit_s: float | None) -> list[FaultSet]:

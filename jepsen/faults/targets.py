@@ -1,6 +1,6 @@
 """Selects the nodes that a fault affects."""
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
 from random import Random
 
@@ -14,6 +14,17 @@ def shuffled(system: System, random: Random, leader_first: bool) -> list[int]:
     nodes = random.sample(system.nodes, len(system.nodes))
     leader = system.leader() if random.random() < 0.5 or leader_first else None
     return sorted(nodes, key=lambda node: node != leader)
+
+
+def by_role(nodes: Sequence[int], former: int | None, leader: int | None) -> dict[int, int]:
+    """Map each node to the one that has its role, now that `leader` leads instead of `former`.
+
+    The followers keep their order after the leader. If either is unknown, no role has moved.
+    """
+    shift = 0
+    if former in nodes and leader in nodes:
+        shift = nodes.index(leader) - nodes.index(former)
+    return {node: nodes[(index + shift) % len(nodes)] for index, node in enumerate(nodes)}
 
 
 def leaders(system: System) -> Mapping[Hashable, int | None]:

@@ -6,6 +6,7 @@ Each answer is a JSON object with the number of occurrences of each anomaly.
 """
 
 import json
+import signal
 import sys
 from pathlib import Path
 
@@ -24,4 +25,5 @@ def main(directory: Path) -> None:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # to end quietly if the run has been killed
     main(Path(sys.argv[1]))

@@ -1,7 +1,9 @@
 """Injects faults according to a schedule, and heals them."""
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
+from itertools import zip_longest
 from random import Random
 from typing import Any, Final, Protocol, cast
 
@@ -9,8 +11,10 @@ import trio
 
 from jepsen.faults import new_fault
 from jepsen.faults.evidence import Evidence, despite_writes
-from jepsen.faults.schedule import AIMED_FAILOVERS, FAILOVER_S_MAX, FaultSet
+from jepsen.faults.schedule import AIMED_FAILOVERS, FAILOVER_S_MAX, FaultSet, FaultStep
+from jepsen.faults.targets import by_role
 from jepsen.histories.fault_words import described
+from jepsen.histories.injections import Injection
 from jepsen.histories.operation import HEAL
 from jepsen.live.adapter_calls import AdapterCalls, failure
 from jepsen.live.failovers import LeaderChangeWatch
@@ -75,6 +79,10 @@ class LiveNemesis:
         - `witness` is told whether each fault had an effect. Without one, effects are not checked.
         """
         self.in_force: list[str] = []
+        self.injections: list[Injection] = []
+        """The faults that have been healed. Without a witness, none are recorded."""
+        self.writes_between_steps = 0
+        """How many writes have succeeded while a sequence waited for its next fault."""
         self._doubts: dict[str, str] = {}
         """Why each of these faults may outlast the heal. A later heal that succeeds proves nothing,
         because a fault forgets its targets when it is asked to end."""
@@ -87,9 +95,9 @@ class LiveNemesis:
         self._recovered = recovered
         self._witness = witness
         self._leaders = leaders
-        self._begun: dict[str, tuple[Any, int]] = {}
-        """Maps the name of each fault that is in force to its targets and the time of its start, in
-        nanoseconds."""
+        self._begun: dict[str, tuple[Injection, int]] = {}
+        """Maps the name of each fault that is in force to its record, and to the time at which it
+        was in place, in nanoseconds."""
         self._writes: Callable[[], int] = int
         """Returns how many writes have succeeded since faults stopped all nodes. The default,
         `int`, is simply a function that returns 0."""
@@ -162,6 +170,8 @@ class LiveNemesis:
         """Return the leader. To force a failover, the leader of any partition will do."""
         ask: Callable[[], int | None] = self._ask_for_leader
         leader = await trio.to_thread.run_sync(ask, abandon_on_cancel=True)
+        if leader is None:
+            leader = fault_set.leader
         if self._leaders is None or not self._leaders.needs_failover:
             return leader
         await self._leaders.look()
@@ -171,20 +181,18 @@ class LiveNemesis:
         return leader
 
     async def _make(self, fault_set: FaultSet, leader: int | None) -> None:
-        for name in fault_set.faults:
+        began = trio.current_time()
+        successors = by_role(self._system.nodes, fault_set.leader, leader)
+        known = leader
+        for name, planned in zip_longest(fault_set.faults, fault_set.steps):
+            step = planned
+            if step is not None:
+                await self._wait_for_step(began + step.offset_s)
+                step = step._replace(targets=self._faults[name].moved(step.targets, successors))
             with trio.CancelScope(shield=True):  # so that each fault is recorded and healed
-                kind = name.partition(":")[0]
-                self.in_force.append(kind)
-                self._note(kind, None, None)
-                fault = self._faults[name]
-                system = cast("System", WithKnownLeader(self._system, leader))
-                whom = await self._inject(name, fault.begin, system)
-                if leader in fault.halted():
-                    leader = None
-                self._note(kind, whom, None)
-                self.in_force[-1] = described(kind, whom)
-                if self._witness is not None:
-                    self._begun[name] = whom, self._witness.now_ns()
+                await self._begin(name, step, leader, known)
+            if known in self._faults[name].halted():
+                known = None
         if self._witness is not None and self._halts_all():
             self._writes = self._witness.count_writes()
         async with trio.open_nursery() as nursery:
@@ -194,8 +202,42 @@ class LiveNemesis:
                 nursery.start_soon(self._leaders.keep_looking)
             for name in fault_set.faults:
                 nursery.start_soon(self._go_on, name)
-            await self._last(fault_set)
+            if fault_set.steps:
+                await trio.sleep_until(began + fault_set.lasts_s)
+            else:
+                await self._last(fault_set)
             nursery.cancel_scope.cancel()
+
+    async def _wait_for_step(self, due: float) -> None:
+        writes = int if self._witness is None else self._witness.count_writes()
+        await trio.sleep_until(due)
+        self.writes_between_steps += writes()
+
+    async def _begin(
+        self, name: str, step: FaultStep | None, leader: int | None, known: int | None
+    ) -> None:
+        """Inject one fault of a set. `leader` is the node that led before the first one, and
+        `known` is the same unless one of them has halted it."""
+        kind, fault = name.partition(":")[0], self._faults[name]
+        seed = 0
+        if self._witness is not None:  # A recorded fault needs random numbers of its own.
+            seed = self._random.getrandbits(32) if step is None or step.seed is None else step.seed
+            fault.random = Random(seed)
+        at_s = self._now_s()
+        self.in_force.append(kind)
+        self._note(kind, None, None)
+        system = cast("System", WithKnownLeader(self._system, known))
+        begin = fault.begin if step is None else partial(fault.repeat, targets=step.targets)
+        whom = await self._inject(name, begin, system)
+        self._note(kind, whom, None)
+        self.in_force[-1] = described(kind, whom)
+        if self._witness is not None:
+            number = (step and step.number) or len(self.injections) + len(self._begun) + 1
+            injection = Injection(number, name, whom, leader, at_s, at_s, seed)
+            self._begun[name] = injection, self._witness.now_ns()
+
+    def _now_s(self) -> float:
+        return 0 if self._witness is None else round(self._witness.now_ns() / 1e9, 3)
 
     async def _last(self, fault_set: FaultSet) -> None:
         """Wait until the faults are due to end. After a late failover, the new leader gets as much
@@ -237,6 +279,8 @@ class LiveNemesis:
                 self._leaders.heal_begins()
             writes, self._writes = self._writes(), int
             begun, self._begun = self._begun, {}
+            heal_s = self._now_s()
+            self.injections += (replace(each, heal_s=heal_s) for each, _ in begun.values())
             try:
                 for name in begun:
                     await self._step(
@@ -244,12 +288,12 @@ class LiveNemesis:
                     )
             finally:
                 await self._end_faults()
-            for name, (whom, began_ns) in begun.items():
+            for name, (injection, began_ns) in begun.items():
                 assert self._witness is not None
                 fault = self._faults[name]
                 evidence = await self._step(f"call to observe {name}", fault.evidence, self._system)
                 evidence = despite_writes(evidence, writes if fault.halted() else 0)
-                self._witness.saw(name, whom, began_ns, evidence)
+                self._witness.saw(name, injection.targets, began_ns, evidence)
 
     async def _end_faults(self) -> None:
         try:

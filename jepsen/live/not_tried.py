@@ -34,12 +34,23 @@ NO_ABANDONED_MESSAGE: Final = (
 NO_TIME: Final = "did not fit into --time-limit: leave that option out"
 IN_TURN: Final = "did not run with --each: add them to --nemesis"
 HURRIED: Final = "lasted less than a failover: lower --pace"
+NO_LEADER: Final = (
+    "may have missed the leader, because none was known: let the adapter's leader() name it, or "
+    "add them to --nemesis, which then hits each node in turn"
+)
+_BEHIND: Final = "the leader did not die while a follower was behind"
+NO_SEQUENCE: Final = f"{_BEHIND}: leave out --time-limit and --each"
+NO_WRITE_IN_SEQUENCE: Final = (
+    f"{_BEHIND}, since no write succeeded without the follower: lower --pace"
+)
 
 
 class NotTried:
     """Follows the operations and faults of a run."""
 
     def __init__(self, workload: Workload, nodes: int, *, lacks_readers: bool) -> None:
+        self.of_sequences = ""
+        """Says why the sequences of faults have tested too little, if they have."""
         self._workload = workload
         self._expects = expects_of(workload)
         self._nodes = nodes
@@ -122,6 +133,8 @@ class NotTried:
         for reason in dict.fromkeys(self._left_out.values()):
             names = (name for name, why in self._left_out.items() if why == reason)
             yield f"the aimed faults {', '.join(names)} {reason}"
+        if self.of_sequences:
+            yield self.of_sequences
         workload = self._workload
         if workload.client == "lock":
             if not self._has_held_through_fault:

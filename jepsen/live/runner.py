@@ -16,31 +16,44 @@ from typing import Any, Final
 import trio
 
 from jepsen.clients.client import AsyncClient, Unsuitable
-from jepsen.faults import evidence, inconclusive, is_between_nodes
+from jepsen.disks.disks import Disks
+from jepsen.faults import evidence, inconclusive, is_between_nodes, replays
 from jepsen.faults.network import OF_CLIENTS
 from jepsen.faults.schedule import (
     ALL_CUT_OFF,
-    ALL_KILLED,
+    ALL_DOWN,
     FAILOVERS,
     LASTS_S,
     LEADER_CUT_OFF,
     FaultSet,
     aimed_faults,
+    at_each_node,
     at_pace,
     each_alone,
     failover_test,
     fault_sets,
     fitting,
     in_turn,
+    needs_leader,
     random_faults_s,
+    sequences,
 )
 from jepsen.faults.targets import leaders
 from jepsen.histories.fault_words import DEFAULT_FAULTS
+from jepsen.histories.injections import RecordedSchedule, healed_together
 from jepsen.histories.operation import FAIL, HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.adapter_calls import AdapterCalls
 from jepsen.live.failovers import LeaderChangeWatch
-from jepsen.live.nemesis import LiveNemesis
-from jepsen.live.not_tried import HURRIED, IN_TURN, NO_TIME, NotTried
+from jepsen.live.nemesis import NOTICE_S, LiveNemesis
+from jepsen.live.not_tried import (
+    HURRIED,
+    IN_TURN,
+    NO_LEADER,
+    NO_SEQUENCE,
+    NO_TIME,
+    NO_WRITE_IN_SEQUENCE,
+    NotTried,
+)
 from jepsen.live.periodic_check import check_periodically
 from jepsen.live.roles import roles_of, spare_writer_interval_s
 from jepsen.live.threaded_client import ThreadedClient
@@ -48,6 +61,7 @@ from jepsen.live.user_errors import failover_of, is_built_in, leader_of
 from jepsen.plugins import deadlines
 from jepsen.systems.kafka_compatible import KafkaCompatible
 from jepsen.systems.processes import Processes
+from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.systems.system import System
 from jepsen.workloads.results import results_of
 from jepsen.workloads.total_queue import TotalQueue
@@ -67,6 +81,9 @@ BURST_RATE: Final = 5
 BURST_NS: Final = 200_000_000
 """Around the start of a fault, clients work at `BURST_RATE` times their rate for this long. Many
 bugs only harm operations that are in flight at that moment, or were acknowledged just before."""
+DAMAGED_NS: Final = 15_000_000_000
+"""A node with damaged files need not serve. If a client still fails there this long after the last
+heal, its successor uses another node."""
 WATCH_S: Final = 2.0
 POLL_S: Final = 0.2
 BEFORE_HEAL: Final = "no fault now"
@@ -100,6 +117,10 @@ class LivePlan:
     are_named: bool = True
     """Whether the user chose the faults by name. If so, each one is injected at least once, and
     `kill` and `pause` must stop a node. Otherwise only the `DEFAULT_FAULTS` are sure to run."""
+    may_pause: bool = True
+    """False if the adapter refuses pauses."""
+    replay: RecordedSchedule | None = None
+    """If set, the run has just these faults, and `faults` lists their names."""
 
 
 @dataclass(slots=True)
@@ -166,6 +187,8 @@ class LiveRun(RunContext):
         """The node that each client process used, indexed by the process number."""
         self.unhealed: Callable[[], list[str]] = list
         """Names the faults that may still be in force when the run has ended."""
+        self.schedule = RecordedSchedule([], 0)
+        """The faults that were injected, once they have all ended."""
         self._missing = dict.fromkeys(
             name for name in plan.faults if plan.are_named or name in DEFAULT_FAULTS
         )
@@ -178,13 +201,15 @@ class LiveRun(RunContext):
         self._was_working = False
         """Whether that was so when the latest heal began."""
         self._is_patient = True
-        self._lacks_partition = "partition" in plan.faults and has_network(plan, system)
+        # A replay need not test more than its faults do.
+        to_prove = plan.faults if plan.replay is None else ()
+        self._lacks_partition = "partition" in to_prove and has_network(plan, system)
         """Whether a partition between nodes still has to show an effect, with no other fault in
         force. Beside a kill or a pause, it may only cut off a node that does nothing anyway."""
         self._is_random = False
         """Whether the aimed or random faults are running. One of them that has tested nothing is
         repeated alone afterwards."""
-        self._leaders = LeaderChangeWatch(system, plan.faults)
+        self._leaders = LeaderChangeWatch(system, to_prove)
         self._has_found_leader = True
         """False if the run was to begin by isolating the leader, to force a failover, but found
         none."""
@@ -206,6 +231,8 @@ class LiveRun(RunContext):
         self._is_injecting = False
         self._cut_off: set[int] = set()
         """The nodes that the current faults keep from reaching a majority."""
+        self._with_client: set[int] = set()
+        """The numbers of the current workers that have had a client."""
         self._spare_writers = 0
         lacks_readers = hasattr(workload, "next_read") and roles.readers < len(system.nodes)
         self._not_tried = NotTried(workload, len(system.nodes), lacks_readers=lacks_readers)
@@ -266,13 +293,26 @@ class LiveRun(RunContext):
             watch(self.progress)
 
     def _found(self, anomalies: Mapping[str, int]) -> None:
-        if self._plan.faults and self.now_ns() < self._healed_ns + self.recovery_s * 1e9:
-            # The system may only be slow to recover.
+        is_recovering = self.now_ns() < self._healed_ns + self.recovery_s * 1e9
+        if self._plan.faults and (is_recovering or self.excused_node() is not None):
             anomalies = {name: number for name, number in anomalies.items() if name != "stuck"}
         self.progress.anomalies = anomalies
         may_stop = self.progress.phase == BEFORE_HEAL  # let the last reads finish
         if anomalies and self._plan.fail_fast and may_stop:
             self._enough.cancel()
+
+    def excused_node(self) -> int | None:
+        """Return the node with damaged files, unless the system must work without it.
+
+        Only quorate's own systems are known to, if a majority is left.
+        """
+        if isinstance(self._system, QuorateNodes) and len(self._system.nodes) > 2:
+            return None
+        return self._damaged_node()
+
+    def _damaged_node(self) -> int | None:
+        disks: Disks | None = getattr(self._system, "disks", None)
+        return None if disks is None else disks.damaged
 
     async def run(self) -> None:
         """Run the workload, the faults and the final reads in the caller's trio event loop. Unlike
@@ -293,6 +333,7 @@ class LiveRun(RunContext):
             self.progress.phase = "healed"
             self.healed = True
         self.progress.phase = "healed, last reads"
+        self._with_client.clear()
         async with trio.open_nursery() as nursery:
             for number in range(readers.stop if self._plan.clients else writers.stop):
                 nursery.start_soon(self._read_all, number)
@@ -370,6 +411,11 @@ class LiveRun(RunContext):
         """Create the client with this number, and choose its node. Clients are spread evenly over
         the nodes; once all faults have ended, only over the nodes that are still up."""
         nodes, ended = self._system.nodes, self._ended()
+        damaged = self._damaged_node()
+        is_late = self.healed and self.now_ns() - self._healed_ns >= DAMAGED_NS
+        if damaged is not None and is_late and number in self._with_client:
+            ended.add(damaged)
+        self._with_client.add(number)
         nodes = [node for node in nodes if node not in ended] or nodes
         node = nodes[number % len(nodes)]
         self.client_nodes.append(node)
@@ -409,12 +455,12 @@ class LiveRun(RunContext):
 
     async def _disturb(self) -> None:
         random = Random(self._random.random())
-        plan, failover_s = self._plan, failover_of(self._system)
+        plan = self._plan
         watch = self._leaders if plan.faults and len(self._system.nodes) > 1 else None
         names = list(plan.faults)
         if "partition" in names:
             names += [LEADER_CUT_OFF, ALL_CUT_OFF]
-        aimed = _names(self._aimed(failover_s))
+        aimed = _names([*self._aimed(None), *self._sequences(has_leader=True)])
         nemesis = LiveNemesis(
             self._system,
             [*names, *aimed, *filter(None, [self._leaders.fault])],
@@ -426,17 +472,51 @@ class LiveRun(RunContext):
             self._calls,
         )
         self.progress.faults, self.unhealed = nemesis.in_force, nemesis.unhealed
+        try:
+            if plan.replay is None:
+                await self._follow_plan(nemesis, random)
+            else:
+                await self._replay(nemesis, plan.replay)
+        finally:
+            self.schedule = RecordedSchedule(nemesis.injections, round(self.now_ns() / 1e9, 3))
+
+    async def _replay(self, nemesis: LiveNemesis, schedule: RecordedSchedule) -> None:
+        """Inject each fault at its time, or as soon as the system serves and has a leader."""
+        for group in healed_together(schedule.faults):
+            await self._sleep_until(group[0].at_s - NOTICE_S)
+            await self._clients_work()
+            if group[0].leader is not None and await self._expects_leader():
+                await self._wait_for_leader(BACK_S)
+            await nemesis.run([replays.fault_set(group, self.now_ns() / 1e9)])
+        await self._sleep_until(schedule.end_s)
+
+    async def _sleep_until(self, time_s: float) -> None:
+        await trio.sleep(max(0, time_s - self.now_ns() / 1e9))
+
+    async def _expects_leader(self) -> bool:
+        """Return whether the adapter has ever named a leader, or states a failover time."""
+        if not self._leaders.knows_any:
+            await self._leaders.look()
+        return self._leaders.knows_any or failover_of(self._system) is not None
+
+    async def _follow_plan(self, nemesis: LiveNemesis, random: Random) -> None:
+        plan = self._plan
         # Each phase starts from the same random state, so that what it draws does not depend on
         # how far the previous one got.
         state = random.getstate()
         if plan.each_s is not None:
+            aimed = _names(self._aimed(None))
+            if self._sequences(has_leader=True):
+                self._not_tried.of_sequences = NO_SEQUENCE
             self._not_tried.leave_out([name for name in aimed if name not in plan.faults], IN_TURN)
             await self._run_alone(nemesis, at_pace(in_turn(plan.faults, plan.each_s), plan.pace))
         else:
-            if LEADER_CUT_OFF in names:
+            if "partition" in plan.faults or LEADER_CUT_OFF in plan.faults:
                 await self._isolate_leader(nemesis)
             self._is_random, began = True, trio.current_time()
-            await self._run_alone(nemesis, fit := self._choose_aimed())
+            await self._run_alone(nemesis, fit := await self._choose_aimed())
+            if any(each.steps for each in fit) and not nemesis.writes_between_steps:
+                self._not_tried.of_sequences = NO_WRITE_IN_SEQUENCE
             aimed_s = trio.current_time() - began
             with trio.move_on_after(random_faults_s(plan.time_limit_s, aimed_s, plan.pace)):
                 random.setstate(state)
@@ -453,7 +533,13 @@ class LiveRun(RunContext):
     def _aimed(self, failover_s: float | None) -> list[FaultSet]:
         return aimed_faults(self._plan.faults, len(self._system.nodes), failover_s, self._plan.pace)
 
-    def _choose_aimed(self) -> list[FaultSet]:
+    def _sequences(self, *, has_leader: bool) -> list[FaultSet]:
+        plan, nodes = self._plan, self._system.nodes
+        return sequences(
+            plan.faults, nodes, plan.pace, has_leader=has_leader, may_pause=plan.may_pause
+        )
+
+    async def _choose_aimed(self) -> list[FaultSet]:
         """Return the aimed faults that fit into the time limit, and note the others as not tried.
 
         If the adapter states no failover time, they follow that of the first partition.
@@ -462,11 +548,21 @@ class LiveRun(RunContext):
         is_slow = FAILOVERS * seen_s > LASTS_S[1]
         failover_s = failover_of(self._system) or (seen_s if is_slow else None)
         wanted = self._aimed(failover_s)
+        has_leader = not wanted or await self._expects_leader()
+        if not has_leader:
+            first = [LEADER_CUT_OFF] if "partition" in plan.faults else []
+            blind = [name for name in (*first, *_names(wanted)) if name not in plan.faults]
+            self._not_tried.leave_out(list(filter(needs_leader, blind)), NO_LEADER)
+            wanted = at_each_node(wanted, plan.faults, self._system.nodes)
+        wanted += self._sequences(has_leader=has_leader)
         fit = fitting(wanted, plan.time_limit_s)
+        if any(each.steps for each in wanted if each not in fit):
+            self._not_tried.of_sequences = NO_SEQUENCE
         # The first partition was aimed at the leader too, and all nodes down need no failover.
-        left_out = [name for name in _names(wanted) if name not in (*_names(fit), LEADER_CUT_OFF)]
-        short = _names(each for each in fit if each.lasts_s < (failover_s or 0))
-        hurried = [name for name in short if name not in (LEADER_CUT_OFF, ALL_KILLED)]
+        unfit = _names(each for each in wanted if each not in fit and not each.steps)
+        left_out = [name for name in unfit if name != LEADER_CUT_OFF or not has_leader]
+        short = _names(each for each in fit if each.lasts_s < (failover_s or 0) and not each.steps)
+        hurried = [name for name in short if name not in (LEADER_CUT_OFF, *ALL_DOWN)]
         self._not_tried.leave_out(left_out, NO_TIME)
         self._not_tried.leave_out(hurried, HURRIED)
         return fit
@@ -534,6 +630,10 @@ class LiveRun(RunContext):
         figures |= {evidence.NOT_RUN: ", ".join(idle)} if idle else {}
         if untested := [each.text(is_built_in=is_ours) for each in self._untested()]:
             figures[inconclusive.UNTESTED] = untested
+        if (node := self.excused_node()) is not None:
+            figures[inconclusive.DAMAGED] = f"node {node}"
+        if self._plan.replay is not None:  # The advice below is on the choice of faults.
+            return figures
         is_said = self._leaders.has_changed or self._leaders.lacks_failover
         if self.effects and len(self._system.nodes) > 1 and not is_said:
             is_known = self._leaders.knows_any
@@ -550,7 +650,8 @@ class LiveRun(RunContext):
             yield inconclusive.never_ran(list(self._missing))
         for fault in ALWAYS_EFFECTIVE:
             effects = {row["had_effect"] for row in self.effects if row["fault"] == fault}
-            if plan.are_named and effects == {False}:
+            is_selected = any(name.partition(":")[0] == fault for name in plan.faults)
+            if plan.are_named and is_selected and effects == {False}:
                 yield inconclusive.stopped_nothing(fault)
         if unmet := [name for name in self._required if name not in {*self._met, *self._missing}]:
             yield inconclusive.met_no_client(unmet)

@@ -23,9 +23,10 @@ from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
 from jepsen.disks.volumes import Volumes
-from jepsen.faults import evidence, inconclusive, kind_of, prepare
+from jepsen.faults import evidence, inconclusive, kind_of, prepare, replays
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
 from jepsen.histories import files
+from jepsen.histories.injections import SCHEDULE, RecordedSchedule
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.links.kinds import open_links
 from jepsen.links.links import Links
@@ -65,13 +66,20 @@ of each kind that the cluster accepted and that had something to do."""
 LEFT_BEHIND: Final = "left behind"
 STOP_FAILED: Final = "stop failed"
 NO_UDP: Final = "the proxies carry no UDP: if the nodes need it, use --links namespaces"
-ONLY_BY_NAME: Final = "it mounts this system's data directories, so --nemesis has to name it"
+ONLY_BY_NAME: Final = {
+    "power": "it mounts this system's data directories, so --nemesis has to name it",
+    **dict.fromkeys(
+        crashes.FOR_EVER, "it damages this system's files, so --nemesis has to name it"
+    ),
+}
+"""The faults that systems other than quorate's own only get on request, with the reasons."""
 OF_THE_RUN: Final = (
     STOP_FAILED,
     LEFT_BEHIND,
     inconclusive.NOT_INJECTABLE,
     inconclusive.UNTESTED,
     inconclusive.LEADERS,
+    inconclusive.DAMAGED,
     NOT_TRIED,
     "faults",
     evidence.RAN,
@@ -122,6 +130,7 @@ class _Observed(NamedTuple):
     """The node that each client process used."""
     began: datetime
     """The moment from which the history's times count."""
+    schedule: RecordedSchedule
 
 
 def _ask_class[T](adapter: type[System], method: str, argument: object, default: T) -> T:
@@ -226,7 +235,7 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
 
 def _conclude(options: RunOptions, directory: Path, observed: _Observed) -> Verdict:
     """Check the history of a run that has ended, and write its results and its report."""
-    left_out, seen, client_nodes, began = observed
+    left_out, seen, client_nodes, began, schedule = observed
     with explained((SYSTEMS[options.system], WORKLOADS[options.workload]), directory):
         verdict = judge(history_of(directory), options.workload, options.consistency_model)
     if left_out:
@@ -238,7 +247,7 @@ def _conclude(options: RunOptions, directory: Path, observed: _Observed) -> Verd
         verdict.figures["faults"] = "none was injected"
     if options.mutants:
         verdict.figures["broken on purpose"] = ", ".join(options.mutants)
-    write_results(directory, options, verdict, client_nodes=client_nodes)
+    write_results(directory, options, verdict, client_nodes=client_nodes, schedule=schedule)
     write_report(directory)
     if verdict.valid and STOP_FAILED not in seen:  # Otherwise a node may still use its files.
         _forget_disks(directory)
@@ -305,6 +314,8 @@ def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
     """Mark the verdict as unknown if the faults have tested too little, for example because none
     was injected or none had an effect."""
     figures = verdict.figures
+    if inconclusive.DAMAGED in figures and "stuck" in verdict.anomalies:
+        _excuse_outage(verdict)
     effects = {row["had_effect"] for row in figures.get(evidence.EFFECTS, ())}
     if faults and set(faults) <= set(figures.get(inconclusive.NOT_INJECTABLE, ())):
         verdict.doubt(inconclusive.NO_FAULT)
@@ -314,6 +325,21 @@ def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
         verdict.doubt(inconclusive.NO_EFFECT_SEEN if None in effects else inconclusive.NO_EFFECT)
     for reason in figures.get(inconclusive.UNTESTED, ()):
         verdict.doubt(reason)
+
+
+def _excuse_outage(verdict: Verdict) -> None:
+    """Drop the anomalies that only say that a system with damaged files has not served again."""
+    for name in ("stuck", "unseen"):
+        verdict.anomalies.pop(name, None)
+        verdict.figures.get("anomalies", {}).pop(name, None)
+    if not verdict.anomalies:
+        verdict.valid, verdict.losses = None, []
+    verdict.doubt(inconclusive.NO_SERVICE)
+
+
+def is_disposable(verdict: Verdict) -> bool:
+    """Return whether a run is valid, and has nothing to tell about its cleanup."""
+    return bool(verdict.valid) and verdict.figures.keys().isdisjoint((STOP_FAILED, LEFT_BEHIND))
 
 
 def _forget_disks(directory: Path) -> None:
@@ -352,7 +378,7 @@ def injectable(
     limit_s = start_limit_s(plan.start_timeout_s)
     reasons = {
         name: _refusal(type(system), name)
-        or (ONLY_BY_NAME if name == "power" and _volumes(system) and not plan.are_named else "")
+        or (ONLY_BY_NAME.get(name, "") if _volumes(system) and not plan.are_named else "")
         or in_main_thread(f"call to prepare {name}", limit_s, partial(prepare, name, system))
         for name in plan.faults
     }
@@ -362,7 +388,13 @@ def injectable(
     if workload.client not in system.separate_clients:
         reasons |= dict.fromkeys(CLIENT_FAULTS.intersection(reasons), NOT_SEPARATE)
     left_out = {name: reason for name, reason in reasons.items() if reason}
-    return replace(plan, faults=[name for name in plan.faults if name not in left_out]), left_out
+    reduced = replace(
+        plan,
+        faults=[name for name in plan.faults if name not in left_out],
+        may_pause="power" not in plan.faults or not _refusal(type(system), "pause"),
+        replay=plan.replay and replays.without(plan.replay, left_out),
+    )
+    return reduced, left_out
 
 
 def _volumes(system: System) -> Volumes | None:
@@ -455,7 +487,9 @@ def _observe(
     untested = untested or seen.get(inconclusive.UNTESTED, [])
     # An adapter that refuses partitions has not put its network in the suite's hands.
     owns_network = has_network(plan, system) and not _refusal(type(system), "partition")
-    if owns_network and "partition" in left_out:
+    if plan.replay is not None and left_out:
+        untested.append(inconclusive.PARTLY_REPLAYED)
+    elif owns_network and "partition" in left_out:
         untested.append(inconclusive.CANNOT_PARTITION)
     if volumes and volumes.are_unused:
         untested.append(inconclusive.NO_DATA.text(is_built_in=is_built_in(system)))
@@ -465,7 +499,7 @@ def _observe(
         seen[TIERING] = dict(zip((UPLOADED, READ_BACK), system.tiering(), strict=True))
     if run.stuck:
         calls.dump()
-    return _Observed(left_out, seen, run.client_nodes, run.began)
+    return _Observed(left_out, seen, run.client_nodes, run.began, run.schedule)
 
 
 def judge(history: Iterable[Op], workload: str, model: str | None = None) -> Verdict:
@@ -496,6 +530,7 @@ def write_results(
     verdict: Verdict | None,
     reason: str | None = None,
     client_nodes: Sequence[int] = (),
+    schedule: RecordedSchedule | None = None,
 ) -> None:
     """Write `results.json`. A run without a verdict is unfinished, or has failed for `reason`."""
     found = None if verdict is None else asdict(verdict)
@@ -516,5 +551,8 @@ def write_results(
         "reason": reason,
         "began": (directory / HISTORY).exists(),
         "client_nodes": client_nodes,
+        "directory": str(directory),
+        "has_client_config": options.client_security is not None,
+        SCHEDULE: schedule and asdict(schedule),
     }
     (directory / RESULTS).write_text(json.dumps(document, indent=1) + "\n")

@@ -5,6 +5,7 @@ results and history. Its parts are:
 
 - `losses`: the acknowledged writes that were lost.
 - `anomalies`, with their meanings from `glossary`, and links to their `moments` in the history.
+- `suspects`: the faults that preceded them.
 - `performance`: latency and rate, on `charts` that show the `fault_windows`.
 - `timeline`: the operations of each client.
 - `offsets`: logs in the order of sending.

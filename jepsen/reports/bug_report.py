@@ -13,14 +13,15 @@ from typing import Any, Final
 
 from jepsen.histories import files
 from jepsen.histories.fault_words import described
+from jepsen.histories.injections import SCHEDULE, healed_together
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
-from jepsen.reports import anomalies, losses, moments, timeline
+from jepsen.reports import anomalies, losses, moments, suspects, timeline
 from jepsen.reports.fault_windows import windows
 from jepsen.reports.markup import brief
 from jepsen.reports.moments import HistoryLine
 from jepsen.reports.outcomes import summary, word
 from jepsen.reports.report import command, figure, lines_of_keys
-from jepsen.reports.secrets import Secrets
+from jepsen.reports.secrets import Secrets, is_masked
 from raftlog import __version__
 
 FOLDER: Final = "bug-report"
@@ -57,7 +58,7 @@ def write(
     """
     folder = history.parent / FOLDER
     folder.mkdir()
-    results = _without_secrets(results, secrets)
+    results = _without_secrets(results, secrets) | {"directory": FOLDER}
     ops: Iterable[Op] = _Redacted(files.Recording(history), secrets)
     if history.stat().st_size <= HISTORY_BYTES_MAX:
         with files.Recorder(folder / history.name) as copy:
@@ -76,7 +77,8 @@ def _without_secrets(results: Mapping[str, Any], secrets: Secrets) -> dict[str, 
     options = secrets.in_message(results["system_options"])
     # Losses name operations, and have to match the history.
     verdict = secrets.in_message(results["verdict"]) | {"losses": results["verdict"]["losses"]}
-    return {**results, "system_options": options, "verdict": verdict}
+    schedules = {name: secrets.in_message(results.get(name)) for name in (SCHEDULE, "replay")}
+    return {**results, **schedules, "system_options": options, "verdict": verdict}
 
 
 class _Redacted:
@@ -126,6 +128,7 @@ def _readme(
     yield from _section("Results", (f"{name}: {figure(value)}" for name, value in rows))
     again = [command(results), f"The seed is {results['seed']}. Timing differs from run to run."]
     yield from _section("Command", again)
+    yield from _section("Replay", _replay(results))
     yield from _section("Versions", _versions(logs))
     yield from _section("Faults", _faults(history, began))
     listed = [f"{OPERATIONS}: the operations that show the anomalies, or else the last ones"]
@@ -143,6 +146,32 @@ def _section(title: str, lines: Iterable[str]) -> Iterator[str]:
     yield f"{title}\n{'-' * len(title)}"
     yield from list(lines) or ["none"]
     yield ""
+
+
+def _replay(results: Mapping[str, Any]) -> Iterator[str]:
+    """Say how the reader can repeat the run, and what that needs besides this folder."""
+    found, schedule = suspects.of(results), suspects.schedule_of(results)
+    if found is None or schedule is None:
+        return
+    yield f"With quorate {__version__}, in the directory that has this folder:"
+    yield f"  {suspects.replay_command(results)}"
+    yield from (f"That also needs {each}." for each in _needs(results))
+    yield "`--only` selects faults by these numbers:"
+    yield from (f"  {suspects.listed(group)}" for group in healed_together(schedule.faults))
+    yield from found.lines()
+
+
+def _needs(results: Mapping[str, Any]) -> Iterator[str]:
+    for role, name in ("adapter", results["system"]), ("workload", results["workload"]):
+        module, _, attribute = name.partition(":")
+        if attribute:
+            file = f"{module.replace('.', '/')}.py"
+            yield f"the {role}'s file {file} in that directory, with whatever it runs or imports"
+    for name, value in results["system_options"].items():
+        if is_masked(value):
+            yield f"the secret of `-O {name}=...`"
+    if results.get("has_client_config"):
+        yield "the credentials of `--client-config FILE`"
 
 
 def _versions(logs: Mapping[str, str]) -> Iterator[str]:

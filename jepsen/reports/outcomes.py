@@ -39,7 +39,7 @@ def summary(figures: Mapping[str, Any]) -> dict[str, Any]:
     """Return the statistics that stand beside a verdict, in the terminal and in the report."""
     shown = {name: value for name, value in figures.items() if name not in SHOWN_ELSEWHERE}
     if len(unread := shown.get("never-read", ())) > LISTED_MAX:
-        shown["never-read"] = f"{len(unread):,} elements; --output json lists them"
+        shown["never-read"] = f"{len(unread):,} elements; results.json lists them"
     elif unread:  # A bare number would look like a count.
         shown["never-read"] = ", ".join(f"element {each}" for each in unread)
     return shown

@@ -12,7 +12,7 @@ from xml.etree.ElementTree import Element
 from jepsen.histories.fault_words import DEFAULT_FAULTS, described
 from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import INVOKE, NEMESIS, OK, Op
-from jepsen.reports import anomalies, losses, moments, offsets, timeline
+from jepsen.reports import anomalies, losses, moments, offsets, suspects, timeline
 from jepsen.reports.fault_windows import FaultWindow, windows
 from jepsen.reports.markup import brief, element, page, table
 from jepsen.reports.moments import HistoryLine, HistoryMoment
@@ -41,6 +41,7 @@ def report(results: Mapping[str, Any], history: Iterable[Op], files: Sequence[st
         *_files(files),
         *losses.section(lost, faults, results),
         *anomalies.section(found, counts, lines),
+        *_suspects(results),
         *_availability(results),
         *_effects(verdict["figures"].get("effects", ())),
         *(_performance(history, faults, lost) if results.get("has_times", True) else ()),
@@ -51,6 +52,8 @@ def report(results: Mapping[str, Any], history: Iterable[Op], files: Sequence[st
 
 def command(results: Mapping[str, Any]) -> str:
     """Return the `quorate jepsen run` command that repeats the run with these results."""
+    if results.get("replay"):
+        return suspects.replay_command(results)
     options = {
         "system": results["system"],
         "workload": results["workload"],
@@ -113,6 +116,12 @@ def _files(names: Sequence[str]) -> Iterator[Element]:
     if names:
         links = (element("a", name, href=quote(os.fsencode(name))) for name in names)
         yield element("p", "Files: ", *links, class_="moments")
+
+
+def _suspects(results: Mapping[str, Any]) -> Iterator[Element]:
+    if found := suspects.of(results):
+        yield element("h2", "Replay")
+        yield element("pre", "\n".join(found.lines()))
 
 
 def _availability(results: Mapping[str, Any]) -> Iterator[Element]:

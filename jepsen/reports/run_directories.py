@@ -1,5 +1,6 @@
 """Creates, lists and reads the directories of stored runs."""
 
+import shutil
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -26,9 +27,27 @@ def directory_in(store: Path, name: str, *, is_latest: bool = True) -> Path:
     directory = parent / datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%f")
     directory.mkdir(parents=True)
     for link in (parent / LATEST, store / LATEST) if is_latest else (parent / LATEST,):
-        link.unlink(missing_ok=True)
-        link.symlink_to(directory.relative_to(link.parent))
+        _point(link, directory)
     return directory
+
+
+def remove(directory: Path) -> None:
+    """Delete a run. The links `latest` to it go to the run before it, if there is one."""
+    parent, store = directory.parents[:2]
+    links = [each / LATEST for each in (parent, store)]
+    links = [link for link in links if link.resolve() == directory.resolve()]
+    shutil.rmtree(directory, ignore_errors=True)
+    left = [each for each in runs(store) if each.parent == parent]
+    for link in links:
+        if left:
+            _point(link, left[-1])
+        else:
+            link.unlink(missing_ok=True)
+
+
+def _point(link: Path, directory: Path) -> None:
+    link.unlink(missing_ok=True)
+    link.symlink_to(directory.relative_to(link.parent))
 
 
 def history_of(path: Path) -> Iterable[Op]:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 from urllib.parse import quote
 
+from jepsen.plugins import options
 from metadata.input import redaction
 
 WORD_CHARS_MAX: Final = 7
@@ -35,6 +36,11 @@ class Secrets:
 
     def _without_known(self, text: str) -> str:
         return text if self._known is None else self._known.sub(redaction.HIDDEN, text)
+
+
+def is_masked(value: object) -> bool:
+    """Return whether a secret has been taken out of the recorded value of an option."""
+    return isinstance(value, str) and (value == options.HIDDEN or redaction.HIDDEN in value)
 
 
 def among(settings: Mapping[str, Any]) -> Iterator[str]:

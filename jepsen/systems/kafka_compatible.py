@@ -138,7 +138,7 @@ class KafkaCompatible(BrokerSystem):
         is_by_commands = fault in NEEDS and fault not in ("partition-kill", "freeze")
         if cls.servers and not is_by_commands and fault not in OF_CLIENTS:
             return "a running cluster only gets faults from your commands: see --nemesis command"
-        if fault == "power" and not cls._are_children():
+        if fault in ("power", "rot", "truncated") and not cls._are_children():
             return "the nodes must be the suite's child processes, so omit -O stop=COMMAND"
         return ""
 

@@ -41,8 +41,8 @@ class Processes:
     no_clock_faults: ClassVar[str] = ""
     """Why clock faults are impossible; empty if they are possible."""
     no_disk_faults: ClassVar[str] = "the suite cannot replace its file system"
-    """Why disk faults are impossible; empty if they are possible. With `data_directory`, the fault
-    `power` is possible anyway."""
+    """Why disk faults are impossible; empty if they are possible. With `data_directory`, the faults
+    `power`, `rot` and `truncated` are possible anyway."""
     no_transfers: ClassVar[str] = "it has no command to transfer leadership"
     """Why leadership transfers are impossible; empty if they are possible."""
     no_replacements: ClassVar[str] = "it cannot change its members"
@@ -139,7 +139,7 @@ class Processes:
 
     def data_directory(self, node: int) -> Path | None:
         """Return the directory in which the node keeps its data, which must be below
-        `self.directory`. The fault `power` needs it; by default, there is none."""
+        `self.directory`. The faults `power`, `rot` and `truncated` need it."""
         return None
 
     def __data_directory(self, node: int) -> Path | None:
@@ -175,10 +175,14 @@ class Processes:
 
     def wait_until(self, serves: Callable[[int], bool]) -> None:
         """Poll `serves` until it is true for every node. Raise Unsuitable if one exits or takes too
-        long."""
+        long, unless a fault has damaged its files."""
         deadline = time.monotonic() + self.start_timeout_s
         for node in self.nodes:
+            patience = time.monotonic() + STARTING_S
             while not serves(node):
+                is_lost = not self._runs(node) or time.monotonic() > min(patience, deadline)
+                if node == self.disks.damaged and is_lost:
+                    break
                 if not self._runs(node):
                     raise Unsuitable(f"node {node} does not serve: {self._last_words(node)}")
                 if time.monotonic() > deadline:

@@ -3,12 +3,14 @@
 import json
 import os
 import re
+import shutil
 import signal
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 from urllib.parse import quote
 from xml.etree import ElementTree
 
@@ -17,10 +19,12 @@ import trio
 
 from cli.commands.jepsen.run import run as run_command
 from jepsen.adapter import Option
+from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Client, Failed, Unsuitable
+from jepsen.faults import replays
 from jepsen.faults.schedule import FaultSet
 from jepsen.histories.operation import Op
-from jepsen.live import adapter_calls, periodic_check, runner
+from jepsen.live import adapter_calls, periodic_check, runner, runs
 from jepsen.live.nemesis import LiveNemesis
 from jepsen.reports import bug_report
 from jepsen.systems import SYSTEMS
@@ -29,7 +33,7 @@ from jepsen.tools.presets import PRESETS, Preset
 from jepsen.workloads import workers
 from raftlog import __version__
 from tests.kits.cli.runner import Result, Runner
-from tests.kits.memory_system import Memory, MemorySystem, RefusingClient
+from tests.kits.memory_system import Memory, MemorySystem, RefusingClient, opener
 
 
 class Nothing(Memory):
@@ -46,7 +50,7 @@ class TellingSystem(MemorySystem):
         return "down" if node in self.down else "running"
 
 
-class LosingSystem(MemorySystem):
+class LosingSystem(TellingSystem):
     state = Nothing
 
 
@@ -86,6 +90,7 @@ def run(quorate: Runner, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run
     monkeypatch.setattr(runner, "failover_test", lambda name, *_: FaultSet(0, [name], 0.1))
     monkeypatch.setattr(MemorySystem, "leader", lambda self: None)
     monkeypatch.setattr(runner, "aimed_faults", lambda *_: [])
+    monkeypatch.setattr(runner, "sequences", lambda *_, **__: [])
     monkeypatch.setattr(runner, "each_alone", lambda names: [FaultSet(0, [n], 0.1) for n in names])
     monkeypatch.chdir(tmp_path)
 
@@ -359,7 +364,12 @@ def test_a_refused_partition_is_only_noted_and_the_report_repeats_the_plan(
         assert result.code == 0, result.out
         assert "no partition was tested: it is not ours" in result.err
         results = json.loads(Path("store/latest/results.json").read_bytes())
-        return results | {"verdict": None, "client_nodes": None}
+        return results | {
+            "verdict": None,
+            "client_nodes": None,
+            "directory": None,
+            "schedule": None,
+        }
 
     wait_for_a_swap(monkeypatch)
     monkeypatch.setitem(SYSTEMS, "memory", ForeignNetwork)
@@ -368,6 +378,116 @@ def test_a_refused_partition_is_only_noted_and_the_report_repeats_the_plan(
     report = Path("store/latest/report.html").read_text(encoding="utf-8")
     (again,) = re.findall("<code>quorate (jepsen run .*?)</code>", report)
     assert plan_of(*again.split()) == first
+
+
+class LosingAtKills(TellingSystem):
+    """Loses all data when a node is killed."""
+
+    loses = Option(False)
+    password = Option("", secret=True)
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.memory = Memory()
+        self.open = opener(self.memory)
+
+    def kill(self, node: int) -> None:
+        super().kill(node)
+        if self.loses:
+            self.memory.rows = {}
+
+
+@pytest.fixture
+def lossy(run: Run, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Result]:
+    wait_for_a_swap(monkeypatch)
+    monkeypatch.setattr(replays, "AFTER_LAST_S", 0.1)
+    monkeypatch.setattr(runner, "BACK_S", 30)  # Each fault waits for a write.
+    options = "--workload=set", "--rate=200", "--each=2", "--pace=20", "-O", "loses=true"
+    return lambda *arguments: run(LosingAtKills, *options, *arguments)
+
+
+def test_a_run_is_cut_down_with_the_printed_commands(lossy: Run, quorate: Runner) -> None:
+    first = lossy()
+    assert (first.code, "Faults before lost" in first.err) == (1, True)
+    _, *command = first.err.splitlines()[-1].split()
+    assert command[-2:] == ["--only", "1"]
+    second = quorate(*command, "-o", "json")
+    found = json.loads(second.out)
+    assert (second.code, found["faults that ran"]) == (1, "kill")
+    assert found["replay"] == f"quorate jepsen run --replay {found['directory']}"
+    assert quorate(*command[:-1], "pause").code == 0
+    assert quorate(*command, "-O", "loses=false").code == 0
+
+
+def test_a_bug_report_is_enough_to_repeat_its_run(lossy: Run, quorate: Runner) -> None:
+    lossy("-O", "password=correct-horse")
+    Path("store/latest/bug-report").rename("bug-report")
+    shutil.rmtree("store")
+    text = Path("bug-report/README.txt").read_text(encoding="utf-8")
+    assert "  quorate jepsen run --replay bug-report\n" in text
+    assert "That also needs the secret of `-O password=...`." in text
+    refused = quorate("jepsen", "run", "--replay", "bug-report")
+    assert (refused.code, "add -O password=VALUE" in refused.err) == (254, True)
+    assert quorate("jepsen", "run", "--replay", "bug-report", "-O", "password=x").code == 1
+
+
+def test_a_replay_refuses_what_it_cannot_repeat(lossy: Run, quorate: Runner) -> None:
+    lossy()
+    path = Path("store/latest/results.json")
+    stored = json.loads(path.read_bytes())
+    fault = stored["schedule"]["faults"][0]
+
+    def with_fault(**changes: object) -> dict[str, object]:
+        return {"schedule": {"faults": [fault | changes], "end_s": 1}}
+
+    for changes, arguments, said in [
+        ({}, ["--only=9"], "has no fault '9'"),
+        ({}, ["--nemesis=kill"], "omit --nemesis"),
+        ({}, ["--nodes=5"], "for 3 nodes, not 5"),
+        ({"schedule": None}, [], "no record of its faults"),
+        ({"rate": "fast"}, [], "are damaged"),
+        ({"ssh": ["--nodes", "a,b,c"]}, [], "add --nodes a,b,c"),
+        (with_fault(targets=[7]), [], "impossible targets"),
+        (with_fault(fault="partition"), [], "impossible targets"),
+        (with_fault(fault="flood"), [], "'flood' is not one of"),
+        (with_fault(at_s=-1), [], "are damaged"),
+    ]:
+        path.write_text(json.dumps(stored | changes), encoding="utf-8")
+        result = quorate("jepsen", "run", "--replay=store/latest", *arguments)
+        assert (result.code, said in result.err) == (254, True), result.err
+    assert quorate("jepsen", "run", "--only=1").code == 254
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "code"),
+    [("valid valid", 0), ("valid INVALID failed valid", 1), ("unknown failed valid", 255)],
+)
+def test_several_seeds_give_one_summary_and_the_worst_code(
+    run: Run, monkeypatch: pytest.MonkeyPatch, outcomes: str, code: int
+) -> None:
+    words = outcomes.split()
+
+    def make(options: runs.RunOptions, directory: Path, watch: object) -> Verdict:
+        runs.write_results(directory, options, None)
+        if (word := words[options.plan.seed - 7]) == "failed":
+            raise Unsuitable("a node did not start")
+        return Verdict({"valid": True, "INVALID": False, "unknown": None}[word])
+
+    monkeypatch.setattr(runs, "make", make)
+    result = run(MemorySystem, f"--seeds={len(words)}", "--seed=7", "--junit=all.xml", "-o", "json")
+    rows = json.loads(result.out)
+    assert (result.code, [row["verdict"] for row in rows]) == (code, words)
+    kept = [Path(row["run"]) for row in rows if row["verdict"] != "valid"]
+    assert sorted(Path().glob("store/memory-register/2*")) == kept
+    assert [each.resolve() for each in Path("store").glob("latest")] == [
+        each.resolve() for each in kept[-1:]
+    ]
+    names = [each.get("name") for each in ElementTree.parse("all.xml").getroot()]
+    assert names == [f"memory register seed {7 + n}" for n in range(len(words))]
+
+
+def test_every_option_of_a_run_is_in_a_group(quorate: Runner) -> None:
+    assert quorate("jepsen", "run", "--help").out.partition("\nOptions:\n")[2].count("  -") == 1
 
 
 def test_a_run_that_fails_fast_ends_before_its_time(
@@ -392,6 +512,7 @@ def test_a_run_is_listed_and_judged_once_more(run: Run, quorate: Runner) -> None
     }
     again = quorate("jepsen", "analyze", "store/latest", "-o", "json")
     paths = {"directory": "store/latest", "bug report": "store/latest/bug-report"}
+    paths["replay"] = made["replay"].replace(made["directory"], "store/latest")
     assert (again.code, json.loads(again.out)) == (1, made | paths)
 
 
@@ -402,7 +523,7 @@ def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> N
     assert (alone.code, "add --workload" in alone.err) == (254, True)
     again = quorate("jepsen", "analyze", "history.edn", "--workload", "register", "-o", "json")
     not_in_a_history = "directory", "faults", "faults that ran", "effects", "leaders", "not tried"
-    del made["bug report"]
+    not_in_a_history += "bug report", "no effect", "preceding faults", "replay"
     made = {name: value for name, value in made.items() if name not in not_in_a_history}
     said = json.loads(again.out)
     assert "nonlinearizable" in Path(said.pop("report")).read_text(encoding="ascii")

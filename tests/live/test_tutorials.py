@@ -1,7 +1,9 @@
 """Runs the examples of docs/jepsen."""
 
+import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -11,10 +13,11 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from jepsen.links.kinds import KINDS
 from partitions.testbroker import Kafka
 from tests.kits.isolation import python_path
 from tests.kits.live.cluster import ROOT
-from tests.kits.pages.blocks import files
+from tests.kits.pages.blocks import Command, blocks, files
 from tests.live.user_project import project, run
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
@@ -97,3 +100,52 @@ def test_an_adapter(tmp_path: Path) -> None:
     done = jepsen(tmp_path, "nats.md", *names, "--nemesis=kill", "--time-limit=5")
     assert done.returncode in (0, 1), done.stdout + done.stderr
     assert "operations:" in done.stdout
+
+
+def paste(directory: Path, command: str) -> subprocess.CompletedProcess[str]:
+    """Run a command of a page, or one that a run has printed."""
+    for name, text in files(PAGES / "one-port.md").items():
+        (directory / name).write_text(text, encoding="utf-8")
+    return subprocess.run(
+        [sys.executable, "-P", "-m", "cli.main", *shlex.split(command)[1:]],
+        cwd=directory,
+        env={**os.environ, "PYTHONPATH": python_path(ROOT)},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=2 * RUN_S,
+        check=False,
+    )
+
+
+def first_command(page: str) -> Command:
+    return blocks(PAGES / page)[0].commands()[0]
+
+
+@pytest.mark.parametrize("links", KINDS)
+def test_a_system_with_one_port(tmp_path: Path, links: str) -> None:
+    if why := KINDS[links].missing():
+        pytest.skip(why)
+    done = paste(tmp_path, f"{first_command('one-port.md').text} --links {links} -o json")
+    assert done.returncode == 1, done.stdout
+    results = json.loads((tmp_path / "store/latest/results.json").read_bytes())
+    assert results["verdict"]["figures"]["effects"][0]["had_effect"]
+
+
+def test_the_fault_that_matters(tmp_path: Path) -> None:
+    command = first_command("replay.md")
+    done = paste(tmp_path, command.text)
+    assert (done.returncode, command.missing(done.stdout)) == (1, []), done.stdout
+    printed = done.stdout.splitlines()[-1]
+    alone = paste(tmp_path, printed)
+    assert (alone.returncode, "The run had no other fault" in alone.stdout) == (1, True)
+    (tmp_path / "store/latest/bug-report").rename(tmp_path / "bug-report")
+    assert "the adapter's file sets.py" in (tmp_path / "bug-report/README.txt").read_text("utf-8")
+    assert paste(tmp_path, "quorate jepsen run --replay bug-report").returncode == 1
+
+
+def test_the_nightly_job(tmp_path: Path) -> None:
+    done = paste(tmp_path, f"{first_command('seeds.md').text} --seeds 2")
+    assert (done.returncode, "2 of 2 runs were valid" in done.stdout) == (0, True), done.stdout
+    assert (tmp_path / "results.xml").read_text("utf-8").count("<testsuite ") == 2
+    assert list(tmp_path.glob("store/*/*")) == []

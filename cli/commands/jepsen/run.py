@@ -3,6 +3,7 @@
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -10,6 +11,9 @@ import click
 
 from cli.commands.jepsen.junit import JUnitFile, junit_option
 from cli.commands.jepsen.machines import machine_options
+from cli.commands.jepsen.option_groups import WithOptionGroups
+from cli.commands.jepsen.replays import ReplayedRun, only_option, replay_option
+from cli.commands.jepsen.seeds import run_seeds
 from cli.commands.jepsen.suite import (
     CODES,
     check_model,
@@ -40,7 +44,7 @@ OF_SECURITY: Final = ("security.", "ssl.", "sasl.", "enable.ssl.", "enable.sasl.
 time_limit_option: Final = click.option(
     "--time-limit",
     type=Seconds(1, WEEK_S),
-    help="Seconds of faults in a run. Aimed faults that do not fit are left out. A first "
+    help="Seconds of faults in a run. Faults at the leader that do not fit are left out. A first "
     "partition, and faults that chance left out, add to it. [default: as long as the faults need, "
     "and at least 30]",
 )
@@ -114,7 +118,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
         note(f"{preset.finding}: {preset.published}")
 
 
-@click.command(epilog="Example: quorate jepsen run --nemesis kill,pause")
+@click.command(cls=WithOptionGroups, epilog="Example: quorate jepsen run --nemesis kill,pause")
 @click.option(
     "--preset",
     type=choice("jepsen.tools.presets:PRESETS"),
@@ -173,6 +177,14 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 )
 @click.option("--seed", type=int, help="Seed of the random faults. [default: random, and printed]")
 @click.option(
+    "--seeds",
+    type=click.IntRange(1, 100_000),
+    help="Make this many runs, with seeds that count up from --seed. Print one summary, exit with "
+    "the worst code, and keep only the runs that are not valid.",
+)
+@replay_option
+@only_option
+@click.option(
     "--clients",
     type=click.IntRange(1, 100),
     default=5,
@@ -207,6 +219,9 @@ def run(
     each_s: float | None,
     pace: float,
     seed: int | None,
+    seeds: int | None,
+    replay: ReplayedRun | None,
+    only: str | None,
     clients: int,
     rate: float,
     fail_fast: bool,
@@ -234,6 +249,13 @@ def run(
         plan = replace(plan, are_named=False)
     if _is_default("clients"):
         plan = replace(plan, clients=None)
+    if replay is not None:
+        schedule = replay.faults(only)
+        names = list(dict.fromkeys(each.fault for each in schedule.faults))
+        plan = replace(plan, faults=names, are_named=True, replay=schedule)
+        system_options = replay.system_options(system, system_options)
+    elif only is not None:
+        raise click.UsageError("--only selects among the faults of a stored run: add --replay.")
     options = _options(system, system_options, workload, plan, nodes)
     if model is None and (reason := _too_strict(options)):
         raise click.UsageError(f"{reason}. To run it anyway, add --consistency-model serializable.")
@@ -241,13 +263,20 @@ def run(
     model = model or options.consistency_model
     options = options._replace(links=links, mutants=mutants, consistency_model=model, ssh=ssh)
     options = options._replace(client_security=_client_security(client_config, [system]))
+    if replay is not None:
+        replay.check(options)
     results = JUnitFile(junit)
     try:
         directory = runs.new_directory(store, options)
     except Unsuitable as error:
         raise click.UsageError(str(error)) from error
-    note(f"{system}, {workload}, seed {seed}: {directory}")
-    emit_verdict(output, directory, _make(options, directory, _show, results))
+    if seeds is None:
+        note(f"{system}, {workload}, seed {seed}: {directory}")
+        emit_verdict(output, directory, _make(options, directory, _show, results))
+    else:
+        note(f"{system}, {workload}, seeds {seed} to {seed + seeds - 1}")
+        make = partial(_make, watch=lambda progress: None, results=results, is_one_of_seeds=True)
+        run_seeds(options, seeds, directory, make, output)
 
 
 def _is_default(parameter: str) -> bool:
@@ -255,7 +284,14 @@ def _is_default(parameter: str) -> bool:
     return source is click.core.ParameterSource.DEFAULT
 
 
-def _make(options: RunOptions, directory: Path, watch: Watch, results: JUnitFile) -> Verdict:
+def _make(
+    options: RunOptions,
+    directory: Path,
+    watch: Watch,
+    results: JUnitFile,
+    *,
+    is_one_of_seeds: bool = False,
+) -> Verdict:
     from jepsen.live import runs
     from jepsen.plugins.options import recorded
     from jepsen.systems import SYSTEMS
@@ -268,8 +304,11 @@ def _make(options: RunOptions, directory: Path, watch: Watch, results: JUnitFile
         **{f"option.{name}": value for name, value in values.items()},
         "directory": directory,
     }
-    with results.case(options.system, options.workload, properties) as case:
+    name = options.workload + f" seed {options.plan.seed}" * is_one_of_seeds
+    with results.case(options.system, name, properties) as case:
         case.outcome = verdict = runs.make(options, directory, watch)
+        if is_one_of_seeds and runs.is_disposable(verdict):
+            del properties["directory"]
     return verdict
 
 
@@ -326,7 +365,9 @@ def _named(anomalies: Mapping[str, int]) -> str:
     return ", ".join(f"{count} {name}" for name, count in anomalies.items())
 
 
-@click.command("test-all", epilog="Example: quorate jepsen test-all --time-limit 60")
+@click.command(
+    "test-all", cls=WithOptionGroups, epilog="Example: quorate jepsen test-all --time-limit 60"
+)
 @click.option(
     "--system",
     "systems",

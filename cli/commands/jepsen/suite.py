@@ -2,6 +2,8 @@
 
 import signal
 import threading
+from contextlib import suppress
+from dataclasses import asdict
 from pathlib import Path
 from traceback import format_exc
 from typing import TYPE_CHECKING, Any, Final
@@ -15,6 +17,7 @@ from partitions.clients.tools.errors import Failed
 
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict
+    from jepsen.reports.suspects import Suspects
 
 VALID, INVALID, UNKNOWN, BAD_ARGUMENTS, CRASH = 0, 1, 2, 254, 255
 CODES: Final = {True: VALID, False: INVALID, None: UNKNOWN}
@@ -157,6 +160,18 @@ def tell_untested(verdict: Verdict) -> None:
         note(f"no effect: {sentence}")
 
 
+def suspects_of(path: Path, verdict: Verdict) -> Suspects | None:
+    """Match the verdict's anomalies with the faults, if `path` is a live run that is not valid."""
+    from jepsen.clients.client import Unsuitable
+    from jepsen.reports import run_directories, suspects
+
+    if path.is_dir() and not verdict.valid:
+        with suppress(Unsuitable):
+            results = run_directories.read_results(path)
+            return suspects.of(results | {"verdict": asdict(verdict), "directory": str(path)})
+    return None
+
+
 def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None = None) -> None:
     from jepsen.reports.anomalies import told
     from jepsen.reports.bug_report import FOLDER
@@ -176,7 +191,12 @@ def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None 
         **({"report": str(report)} if report else {}),
         **({"bug report": str(path / FOLDER)} if (path / FOLDER).is_dir() else {}),
     }
+    suspects = suspects_of(path, verdict)
+    if suspects and output == "json":
+        record |= suspects.document()
     emit_record(output, record)
     if output != "json" and verdict.anomalies:
         note(*told(verdict.anomalies))
+    if suspects and output != "json":
+        note(*suspects.lines())
     click.get_current_context().exit(CODES[verdict.valid])

@@ -152,26 +152,6 @@ def test_one_sync_fails(disk: NodeDisk, fs: OsFileSystem) -> None:
     file.sync()
 
 
-def test_damage(disk: NodeDisk) -> None:
-    disk.files.mkdir()
-    content = b"\1" * 100
-    (disk.files / "log").write_bytes(content + bytes(1000))
-    said = disk.rot(Random(1))
-    found = (disk.files / "log").read_bytes()
-    (at,) = [at for at, byte in enumerate(content) if found[at] != byte]
-    assert (said, len(found)) == (f"log at {at}", 1100)
-    said = disk.truncate(Random(1))
-    assert said == f"log to {(disk.files / 'log').stat().st_size}"
-
-
-def test_a_node_without_files_has_nothing_to_damage(tmp_path: Path) -> None:
-    files = tmp_path / "files"
-    files.mkdir()
-    (files / "empty").touch()
-    disk = NodeDisk(tmp_path / "disk", files)
-    assert disk.rot(Random(1)) == disk.truncate(Random(1)) == "no files"
-
-
 def test_a_slow_disk_has_only_the_end_of_a_file_in_memory(disk, fs, monkeypatch):
     waits = []
     monkeypatch.setattr(faulty_file_system.time, "sleep", waits.append)

@@ -35,7 +35,7 @@ def run_of(system, monkeypatch):
     monkeypatch.setattr(deadlines, "GRACE_S", 0)
     monkeypatch.setattr("jepsen.live.adapter_calls.is_built_in", lambda system: False)
     system.calls = AdapterCalls(system)
-    plan = LivePlan(["command"], 1, 1, clients=1, each_s=0, pace=1000)
+    plan = LivePlan(["command:one"], 1, 1, clients=1, each_s=0, pace=1000)
     run = LiveRun(plan, system, RegisterWorkload(), [].append, calls=system.calls)
     with pytest.raises((KeyboardInterrupt, ExceptionGroup)):
         run.go(lambda progress: None)

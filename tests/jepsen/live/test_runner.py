@@ -39,6 +39,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """
     monkeypatch.setattr(runner, "CLIENT_GRACE_S", float("inf"))
     monkeypatch.setattr(runner, "aimed_faults", lambda *_: [])
+    monkeypatch.setattr(runner, "sequences", lambda *_, **__: [])
     monkeypatch.setattr(MemorySystem, "leader", lambda self: None)
     brief = [FaultSet(0.05, NAMES, 0.05)] * 2
     monkeypatch.setattr(runner, "fault_sets", lambda *_: iter(brief))
@@ -144,7 +145,7 @@ async def test_who_does_not_know_is_replaced() -> None:
     system = OddSystem(times=2)
     history = await run(system)
     assert [op.error for op in given_up(history)] == ["no answer"] * 2
-    assert [client.closed for client in system.clients] == [1] * 5
+    assert [client.closed for client in system.clients] == [1] * (2 + 2 * CLIENTS)
 
 
 async def test_a_client_that_hangs_is_left_alone(
@@ -153,7 +154,7 @@ async def test_a_client_that_hangs_is_left_alone(
     monkeypatch.setattr(threaded_client, "INVOKED_S", 0.5)
     history = await run(hanging)
     assert [op.error for op in given_up(history)] == ["the client did not return within 0.5 s"]
-    assert sorted(client.closed for client in hanging.clients) == [0, 1, 1, 1]
+    assert sorted(client.closed for client in hanging.clients) == [0] + [1] * 2 * CLIENTS
 
 
 async def test_an_abandoned_client_is_closed_when_its_operation_ends() -> None:

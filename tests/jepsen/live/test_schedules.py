@@ -331,6 +331,7 @@ def test_a_stated_failover_time_isolates_the_leader_for_three_times_as_long():
 @pytest.mark.parametrize("seed", range(5))
 def test_a_long_first_partition_takes_nothing_from_the_random_faults(seed, monkeypatch):
     monkeypatch.setattr(runner, "aimed_faults", lambda *_: [])
+    monkeypatch.setattr(runner, "sequences", lambda *_, **__: [])
     names, system = ["kill", "pause", "partition"], Electing(links=BusyLinks())
     (_, *stated), _ = ran(names, 30, seed, system, are_named=False)
     (_, *plain), _ = ran(names, 30, seed, are_named=False)
@@ -358,6 +359,21 @@ def test_without_a_time_limit_all_aimed_faults_run_and_then_random_ones(failover
     assert lasted_s[:4] == pytest.approx([2 * failover_s] * 3 + [1])
     assert len(others) > 4
     assert "aimed" not in figures[NOT_TRIED] and inconclusive.UNTESTED not in figures
+
+
+@pytest.mark.parametrize(("names", "first"), [(["kill", "pause"], "pause"), (["kill"], "kill")])
+def test_the_leader_dies_twice_while_a_follower_is_behind(names, first):
+    faults, figures = ran(names, None)
+    pairs = [pair for pair in pairwise(faults) if pair[1].begun - pair[0].begun == 2e9][-2:]
+    pairs = [(one, other) for one, other in pairs if one.ended == other.ended]
+    found = [(one.fault, one.whom, other.fault, other.whom) for one, other in pairs]
+    assert found == [(first, [LEADER - 1], "kill", [LEADER])] * 2
+    assert not_tried.NO_WRITE_IN_SEQUENCE in figures[NOT_TRIED]
+
+
+@pytest.mark.parametrize("options", [{"limit_s": 5}, {"each_s": 1}])
+def test_a_sequence_that_is_left_out_is_named(options):
+    assert not_tried.NO_SEQUENCE in ran(["kill"], **options)[1][NOT_TRIED]
 
 
 @pytest.mark.parametrize(

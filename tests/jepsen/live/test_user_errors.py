@@ -17,7 +17,7 @@ from jepsen.workloads.results import RESULTS, table
 from tests.kits.memory_system import MemorySystem
 
 OPERATIONS = [(kind, f) for kind, results in RESULTS.items() for f in results]
-PAGE = Path(__file__).parents[3] / "docs/jepsen/adapters.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/suite-adapters.md"
 
 
 @pytest.mark.parametrize(("kind", "f"), OPERATIONS)

@@ -37,7 +37,11 @@ def main():
     for name, listed in TOYS.items():
         if arguments.words and not any(word in name for word in arguments.words):
             continue
-        toy = listed._replace(fault="all") if arguments.all_faults else listed
+        toy = (
+            listed._replace(fault="all")
+            if arguments.all_faults and listed.fault != "power"
+            else listed
+        )
         verdicts, _ = measure(toy, plan_of, seeds)
         of_twin, length_s = measure(toy.twin(), plan_of, seeds)
         is_twin_invalid |= "INVALID" in of_twin

@@ -5,6 +5,7 @@ from typing import NamedTuple
 from tests.jepsen.toys.cluster import Bug
 from tests.jepsen.toys.services import FencedLock, Lock, Queue, Register, Set, ToyClient, Watch
 
+DEFAULT = "the default"
 WORKLOADS = {
     Register: "register",
     Set: "set",
@@ -69,4 +70,9 @@ TOYS = {
     "a queue loses unacknowledged messages": Toy(
         Bug.FORGETS_UNACKNOWLEDGED, Queue, "kill:one", "lost"
     ),
+    "an election ignores the logs": Toy(Bug.ELECTION_IGNORES_LOGS, Set, DEFAULT, "lost"),
+    "a restart drops older keys": Toy(
+        Bug.RESTART_DROPS_OLD_KEYS, Register, DEFAULT, "nonlinearizable"
+    ),
+    "no node syncs": Toy(Bug.NEVER_SYNCS, Set, "power", "lost"),
 }

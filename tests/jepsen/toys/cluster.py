@@ -35,6 +35,9 @@ class Bug(Enum):
     NO_FENCING = auto()
     WATCH_SKIPS_SNAPSHOT = auto()
     FORGETS_UNACKNOWLEDGED = auto()
+    ELECTION_IGNORES_LOGS = auto()
+    NEVER_SYNCS = auto()
+    RESTART_DROPS_OLD_KEYS = auto()
 
 
 class Entry(NamedTuple):
@@ -145,8 +148,14 @@ class Cluster:
         if self.bug is Bug.ACKNOWLEDGES_BEFORE_STORING:
             node.truncate(node.stored)
 
+    def lose_power(self, node):
+        if self.bug is Bug.NEVER_SYNCS:
+            node.truncate(0)
+
     def start(self, node):
         if node.process == "down":
+            if self.bug is Bug.RESTART_DROPS_OLD_KEYS:
+                node.state().drop_old_keys()
             self._postpone_campaign(node)
         node.process = "running"
 
@@ -194,7 +203,8 @@ class Cluster:
         has_leader = leader is not None and leader.leader is leader and self.reaches(leader, voter)
         if self.bug is Bug.FOLLOWS_TWO_LEADERS and has_leader and leader is not voter:
             return True  # It then takes entries from both.
-        return not has_leader and _end_of(candidate.log) >= _end_of(voter.log)
+        is_current = _end_of(candidate.log) >= _end_of(voter.log)
+        return not has_leader and (is_current or self.bug is Bug.ELECTION_IGNORES_LOGS)
 
     def _has_majority(self, leader, within_s):
         since = self.clock.now - within_s

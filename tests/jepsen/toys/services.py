@@ -12,6 +12,8 @@ LEASE_S = 3.0
 """As in the suite's client for the store's lock."""
 RENEW_S = 0.5
 VISIBILITY_S = 10.0
+KEPT_KEYS = 9
+"""More than the workload `register` uses at a time."""
 
 
 class State:
@@ -31,6 +33,9 @@ class State:
     def elected(self):
         if self._bug is Bug.FORGETS_UNACKNOWLEDGED:  # Only the former leader had them.
             self.delivered.clear()
+
+    def drop_old_keys(self):
+        self.registers = dict(sorted(self.registers.items())[-KEPT_KEYS:])
 
     def write(self, key, value):
         self.registers[key] = value

@@ -51,6 +51,16 @@ class WithoutLeader(ToySystem):
         return None
 
 
+@pytest.mark.parametrize(
+    "name", ["an election ignores the logs", "a deposed leader acknowledges writes"]
+)
+def test_without_a_known_leader_each_node_is_aimed_at(name):
+    toy = TOYS[name]
+    verdict, _ = run(toy, with_its_fault(toy, SEED, rate=60), WithoutLeader)
+    assert toy.anomaly in verdict.anomalies
+    assert (not_tried.NO_LEADER in verdict.figures.get(NOT_TRIED, "")) == (":" not in toy.fault)
+
+
 def test_without_a_known_leader_the_fault_hits_the_node_of_the_holder():
     for seed in range(3):
         plan = LivePlan(["pause:one"], 1, seed, each_s=8)

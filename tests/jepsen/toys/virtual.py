@@ -14,6 +14,7 @@ import trio.testing
 from jepsen.checkers.verdict import Verdict
 from jepsen.disks.disks import Disks
 from jepsen.faults import FAULTS, processes
+from jepsen.histories.fault_words import DEFAULT_FAULTS
 from jepsen.histories.garbage_collection import gc_disabled
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.live import runner, runs
@@ -22,9 +23,27 @@ from jepsen.plugins import deadlines
 from jepsen.systems.clocks import Clocks
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.workers import ClientWorker
+from tests.jepsen.toys.catalog import DEFAULT
 from tests.jepsen.toys.clock import Clock
 from tests.jepsen.toys.cluster import FAILOVER_S, Cluster, Connection
 from tests.jepsen.toys.services import Leases, State
+
+
+class ToyVolumes:
+    """Lets the nodes lose power. They have no files that could be damaged."""
+
+    directories = SimpleNamespace(locate=lambda: "a toy has no files")
+
+    def __init__(self, cluster):
+        self._cluster = cluster
+
+    def prepare(self):
+        return ""
+
+    def lose_power(self, nodes):
+        for node in nodes:
+            self._cluster.lose_power(self._cluster.nodes[node])
+        return 0
 
 
 class ToySystem:
@@ -36,12 +55,13 @@ class ToySystem:
     separate_clients = frozenset()
     no_transfers = no_replacements = no_reassignments = "a toy has none"
     clocks = Clocks(Path(), "a toy has none")
-    disks = Disks(Path(), nodes, "a toy has none")
 
     def __init__(self, toy, clock, seed):
         self._toy = toy
         self.cluster = Cluster(clock, Random(f"toy/{seed}"), toy.bug, partial(State, toy.bug))
         self.links = self.cluster.links
+        self.disks = Disks(Path(), self.nodes, "a toy has none")
+        self.disks.volumes = ToyVolumes(self.cluster)
         self.leases = Leases(self.cluster) if toy.workload == "lock" else None
         self.highest_token = 0
         """The highest token that the resource behind a lock has seen."""
@@ -108,16 +128,30 @@ class Outcome(NamedTuple):
 
 def with_its_fault(toy, seed, **options):
     """Return the plan of `quorate jepsen run --nemesis FAULT`."""
+    if toy.fault == DEFAULT:
+        return LivePlan(DEFAULT_FAULTS, None, seed, are_named=False, **options)
     return LivePlan([toy.fault], None, seed, **options)
 
 
 def with_all_faults(toy, seed):
-    """Return the plan of a run of `quorate jepsen test-all`."""
-    return LivePlan(list(FAULTS), None, seed, are_named=False)
+    """Return the plan of a run of `quorate jepsen test-all`, with `power` if the toy needs it."""
+    faults = [name for name in FAULTS if name != "power" or toy.fault == name]
+    return LivePlan(faults, None, seed, are_named=False)
+
+
+def replay_of(schedule, seed, **options):
+    """Return the plan of `quorate jepsen run --replay`."""
+    names = list(dict.fromkeys(each.fault for each in schedule.faults))
+    return LivePlan(names, None, seed, replay=schedule, **options)
+
+
+def run(toy, plan, adapter=ToySystem):
+    return run_and_record(toy, plan, adapter)[0]
 
 
 @gc_disabled()
-def run(toy, plan, adapter=ToySystem):
+def run_and_record(toy, plan, adapter=ToySystem):
+    """Return the outcome of a run, and its faults."""
     history = [Op(INFO, NEMESIS, RUN)]
     with closing(Clock()) as clock, _without_threads(clock, plan.seed):
         system, workload = adapter(toy, clock, plan.seed), WORKLOADS[toy.workload]()
@@ -128,7 +162,7 @@ def run(toy, plan, adapter=ToySystem):
     verdict = runs.judge(history, toy.workload)
     verdict.figures |= live_run.figures()
     runs._doubt_faults(verdict, plan.faults)
-    return Outcome(verdict, history)
+    return Outcome(verdict, history), live_run.schedule
 
 
 async def _run(live_run):
