@@ -37,6 +37,21 @@ def test_records_outlast_a_shutdown_only_where_retention_was_lifted(site):
     wait_for(lambda: not values("clicks"), SOON_S, "the former retention")
 
 
+def test_a_line_in_the_file_keeps_the_records_of_a_cluster_that_is_down_already(site):
+    machine = site.machine(DESK)
+    settings = ALONE + LOCAL + "log.retention.check.interval.ms = {}\nlog.retention.ms = {}\n"
+    broker = start(machine, settings.format(60 * MINUTE_MS, 1000))
+    machine.run("""
+        quorate topic create clicks; quorate topic create own -c retention.ms=1s
+        for topic in clicks own; do echo 1 | quorate produce $topic; done
+    """)
+    broker.interrupt()
+    start(machine, settings.format(500, -1))
+    read = "quorate consume {} --until-end 2> /dev/null"
+    wait_for(lambda: not machine.run(read.format("own")), SOON_S, "the topic's own retention")
+    assert machine.run(read.format("clicks")) == "1\n"
+
+
 def test_a_search_by_time_stops_at_a_record_from_the_future(site):
     machine = site.machine(DESK)
     start(machine, ALONE + LOCAL)

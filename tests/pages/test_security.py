@@ -9,6 +9,7 @@ import pytest
 
 from tests.kits.live import directory_server, key_distribution_center
 from tests.kits.live.waiting import wait_for
+from tests.kits.pages.blocks import DOCS, blocks
 from tests.kits.pages.cluster import OWN_SECRET, checkout, deploy
 from tests.kits.pages.lone_broker import ALONE, LOCAL, start
 from tests.kits.pages.reader import SOON_S, block_of, follow, numbered
@@ -51,6 +52,8 @@ def test_securing_a_running_cluster_and_mirroring_it(site):
             machine.save(file, merged(machine.run(f"cat {file}"), new))
         follow(block_of("operate/operating.md", "for n in 2 3 1; do\n    quorate broker"), desk)
 
+    first, *_, last = blocks(DOCS / SECURITY)
+    assert desk.type(first.text).wait() == 1
     follow(block_of(TLS, "openssl req"), desk)
     for command in block_of(SECURITY, "user create").commands():
         user, password = re.findall(r"(?:user|password):\s+(\S+)", desk.run(command.text))[-2:]
@@ -61,7 +64,7 @@ def test_securing_a_running_cluster_and_mirroring_it(site):
     desk.run("seq 10 12 | quorate produce orders --client-config shop.properties")
     assert [follow(block_of(SECURITY, "ss -Htn"), each) for each in brokers] == [""] * 3
     change("security.inter.broker.protocol")
-    follow(block_of(SECURITY, "security check"), desk)
+    follow(last, desk)
 
     target = site.machine(4)
     for name in ("ca.pem", "admin.properties"):
