@@ -38,10 +38,13 @@ NO_LEADER: Final = (
     "may have missed the leader, because none was known: let the adapter's leader() name it, or "
     "add them to --nemesis, which then hits each node in turn"
 )
-_BEHIND: Final = "the leader did not die while a follower was behind"
-NO_SEQUENCE: Final = f"{_BEHIND}: leave out --time-limit and --each"
+NO_SEQUENCE: Final = (
+    "not all sequences ran in which the leader dies while a follower is behind: leave out "
+    "--time-limit and --each"
+)
 NO_WRITE_IN_SEQUENCE: Final = (
-    f"{_BEHIND}, since no write succeeded without the follower: lower --pace"
+    "the leader did not die while a follower was behind, since no write succeeded without the "
+    "follower: lower --pace"
 )
 
 
