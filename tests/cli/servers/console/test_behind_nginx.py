@@ -189,13 +189,13 @@ def test_from_a_broker_to_a_topic_and_its_groups(site, browser, client, seen):
     seen("topic")
     browser.click(".tabs a[href$=groups]")
     browser.wait_for(MARKUP, "table")
-    browser.click("thead th:last-child a")
+    browser.click("thead a[href$='sort=-lag']")
     browser.wait_for("a/b", "tbody tr")
     seen("groups")
     browser.click("tbody a")
     browser.wait_for("nobody", "table")
     # No member has ever subscribed, so the partitions without a commit are left out.
-    assert browser.text("tbody").split() == ["visits", "0", "1", "10", "9", "nobody"]
+    assert re.fullmatch(r"visits\t0\t1\t10\t9\t[^\t]+\tnobody", browser.text("tbody").strip())
     assert browser.script("return location.href") == site + url("/groups/{}", "a/b")
     seen("group")
 
