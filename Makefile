@@ -24,8 +24,11 @@ SWARM   = -m cli.main jepsen simulate --scenario swarm --time-limit $(or $(MINUT
 
 ### Run
 
-quorum: $(VENV)/.installed$(if $(findstring --registry,$(ARGS)),-registry) ## install what is missing, run a cluster on loopback, and compile meanwhile for the next start; ARGS=options of `quorate dev`
-	@exec $(BIN)/python packaging/compiler/meanwhile.py $(BIN)/quorate dev $(ARGS)
+quorum: $(VENV)/.installed$(if $(findstring --registry,$(ARGS)),-registry) ## install what is missing, run a cluster on loopback, and compile meanwhile for the next start; keeps its data in .quorum, unless ARGS=options of `quorate dev` are given
+ifeq ($(strip $(ARGS)),)
+	@echo "the cluster keeps its data in .quorum; to start afresh, stop it and run: rm -r .quorum"
+endif
+	@exec $(BIN)/python packaging/compiler/meanwhile.py $(BIN)/quorate dev $(if $(strip $(ARGS)),$(ARGS),--data-dir .quorum)
 
 compiled: $(VENV)/.installed        ## compile the hot path, unless that is done
 	@$(COMPILE)
@@ -33,7 +36,7 @@ compiled: $(VENV)/.installed        ## compile the hot path, unless that is done
 help:                               ## list these targets
 	@awk -F ':.*## ' '/^### / { printf "%s%s:\n", gap, substr($$0, 5); gap = "\n" } /^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' Makefile
 
-clean:                              ## remove what the tools left behind, .venv included
+clean:                              ## remove what the tools left behind, .venv included; the data in .quorum stays
 	rm -rf $(VENV) build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 

@@ -114,3 +114,15 @@ def test_make_installs_what_the_options_need_and_no_compiler(tmp_path, options, 
     lines = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
     (install,) = [line for line in lines if "pip install" in line]
     assert install.startswith("QUORATE_COMPILED=0 ") and install.endswith(f"'.[{extras}]'")
+
+
+@pytest.mark.parametrize(("options", "given"), [("", "--data-dir .quorum"), ("-n 1", "-n 1")])
+def test_make_keeps_the_data_unless_it_gets_options(options, given):
+    def commands(*targets):
+        return subprocess.check_output(["make", "--dry-run", *targets], cwd=ROOT, text=True)
+
+    started = commands("--no-print-directory", "quorum", f"ARGS={options}")
+    assert started.endswith(f"/quorate dev {given}\n")
+    assert ("rm -r .quorum" in started) == (not options)
+    assert ".quorum" not in commands("clean")
+    assert "/.quorum/" in (ROOT / ".gitignore").read_text().split()
