@@ -6,7 +6,7 @@
   `control_plane`, the replicas, and the `services` of request handlers.
 - At a start, `directory` checks the data directory, `metadata_keeper` opens the metadata log, and
   `rewound` empties a replica that was ahead of a restored cluster. `level_marker` records the
-  feature level on disk.
+  feature level on disk. `first_election` spares a new cluster the wait for an election timeout.
 - `component_settings`, `group_settings`, `sasl_rules` and `descriptor_budget` turn settings into
   what the components need.
 - `controller_access` forwards requests to the controller, and `schema_lookup` finds the schemas

@@ -26,6 +26,7 @@ from metadata.cluster.settings.topics import BATCH_BYTES_MAX
 from partitions.broker.assembly.broker import Broker, BrokerHost
 from partitions.broker.assembly.component_settings import quota_windows
 from partitions.broker.assembly.control_plane import Addresses
+from partitions.broker.assembly.first_election import campaign_if_new
 from partitions.broker.assembly.leadership_log import LeadershipLog
 from partitions.broker.assembly.operations import sources_of
 from partitions.broker.assembly.stop_permission import ask_to_stop
@@ -253,6 +254,7 @@ class _Process:
                 nursery.start_soon(once_open, broker.store_copy, serve)
                 nursery.start_soon(_blocked_loop_watch(broker, sockets).run)
                 broker.start()
+                campaign_if_new(broker.engine)
                 notifier.watch(reactor, lambda: broker.watchdog.is_stuck)
                 say_why = partial(_say_why, broker, mesh, notifier, sockets.addresses())
                 nursery.start_soon(
