@@ -12,6 +12,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, TextIO
 
+from cli.lean_imports import import_structlog
 from metadata.input.text import printable
 from raftlog import log_writer
 
@@ -27,7 +28,7 @@ def configure(form: str, stream: str = "stdout") -> None:
     before importing modules that log, or they import structlog with libraries that it does not
     need.
     """
-    structlog = _import_structlog()
+    structlog = import_structlog()
     from partitions.broker.loggers import LOGGERS
     from raftlog.system import use_one_arena
 
@@ -44,18 +45,12 @@ def configure(form: str, stream: str = "stdout") -> None:
     )
 
 
-def _import_structlog() -> Any:
-    """Import structlog without rich, which it would use for tracebacks that are not needed here.
-    That saves a twelfth of a broker's start-up time, and 5 MiB."""
-    unused = "rich" not in sys.modules
-    if unused:
-        sys.modules["rich"] = None  # type: ignore[assignment]  # so `import rich` is an ImportError
-    try:
-        import structlog
-    finally:
-        if unused:
-            del sys.modules["rich"]
-    return structlog
+def configure_at_first_line(form: str, stream: str) -> None:
+    """Call `configure` before the first line is logged. That spares a short command, which usually
+    logs nothing, the import of structlog."""
+    from raftlog import logs
+
+    logs.before_import(partial(configure, form, stream))
 
 
 def _output(stream: str) -> Any:

@@ -8,13 +8,12 @@ reports a failure must not prevent the handling of that failure.
 """
 
 import logging
+import sys
 from collections import Counter
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from types import FunctionType
 from typing import Any
-
-import structlog
 
 from raftlog.interruptions import raise_if_from_signal
 from raftlog.seams import Reactor
@@ -27,21 +26,46 @@ each period of ten seconds. The rest are counted together."""
 OTHERS = "others"
 _LEVELS = ("debug", "info", "warning", "error", "exception", "critical")
 
-_STANDARD = structlog.wrap_logger(
-    logging.getLogger("quorate"),
-    processors=[
-        structlog.stdlib.filter_by_level,
-        structlog.contextvars.merge_contextvars,
-        structlog.processors.format_exc_info,
-        structlog.processors.KeyValueRenderer(key_order=["event"]),
-    ],
-    wrapper_class=structlog.stdlib.BoundLogger,
-)
+_before_import: list[Callable[[], None]] = []
+
+
+def before_import(configure: Callable[[], None]) -> None:
+    """Call `configure` when the first line is logged, or now if structlog is imported already."""
+    if "structlog" in sys.modules:
+        configure()
+    else:
+        _before_import[:] = [configure]
+
+
+def load_structlog() -> Any:
+    """Import and return structlog. Clients, which seldom log, leave that to their first line. A
+    server calls this at its start, because the import would block its event loop."""
+    while _before_import:
+        _before_import.pop()()
+    import structlog
+
+    return structlog
+
+
+@cache
+def _standard() -> Any:
+    structlog = load_structlog()
+    return structlog.wrap_logger(
+        logging.getLogger("quorate"),
+        processors=[
+            structlog.stdlib.filter_by_level,
+            structlog.contextvars.merge_contextvars,
+            structlog.processors.format_exc_info,
+            structlog.processors.KeyValueRenderer(key_order=["event"]),
+        ],
+        wrapper_class=structlog.stdlib.BoundLogger,
+    )
 
 
 def _current() -> Any:
     """Choose between structlog and `logging`. A program may configure structlog at any time."""
-    return structlog.get_logger() if structlog.is_configured() else _STANDARD
+    structlog = load_structlog()
+    return structlog.get_logger() if structlog.is_configured() else _standard()
 
 
 def _log_or_drop(logger: Callable[[], Any], level: str, /, *arguments: Any, **values: Any) -> None:

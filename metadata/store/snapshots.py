@@ -14,8 +14,6 @@ from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterator
 from operator import itemgetter
 from typing import Final
 
-from crc32c import crc32c
-
 from metadata.store.errors import Unavailable
 from metadata.store.stale_snapshots import STALE, unframed
 from metadata.store.state.feature_levels import LEVEL_MAX
@@ -42,6 +40,8 @@ IDLE_US: Final = 30_000_000
 
 async def sealed(parts: AsyncIterable[bytes]) -> AsyncGenerator[bytes]:
     """Yield the content of a snapshot file: MAGIC, the parts, and the checksum."""
+    from crc32c import crc32c  # slow to import, and few clients need it
+
     crc = crc32c(MAGIC)
     yield MAGIC
     async for part in parts:
@@ -57,6 +57,8 @@ def unsealed(magic: bytes, file: bytes) -> bytes:
         raise ValueError(
             f"the file is not a snapshot: it does not begin with {magic.decode().strip()!r}"
         )
+    from crc32c import crc32c
+
     if crc32c(file[:-CRC_BYTES]) != int.from_bytes(file[-CRC_BYTES:], "big"):
         raise ValueError("the file is damaged or truncated: its checksum is wrong")
     return file[len(magic) : -CRC_BYTES]

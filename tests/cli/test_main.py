@@ -108,6 +108,36 @@ def test_produce_starts_without_the_brokers_settings_and_codecs() -> None:
     assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
 
 
+def imported(script: str, unused: set[str]) -> list[str]:
+    check = f"{script}\nimport sys; print('imported:', *sorted({unused} & set(sys.modules)))"
+    output = subprocess.check_output([sys.executable, "-c", check], text=True, timeout=60)
+    return output.splitlines()[-1].split()[1:]
+
+
+def test_a_command_of_the_store_starts_without_the_others_and_the_log() -> None:
+    script = (
+        "from cli.main import main; main(['meta', 'get', '--help']);"
+        "import metadata.store.host.client"
+    )
+    assert imported(script, {"cli.commands.meta.serve", "structlog", "importlib.metadata"}) == []
+
+
+def test_consume_starts_without_the_metadata_of_packages() -> None:
+    script = (
+        "from cli.main import main; main(['consume', '--help']); import partitions.protocol.records"
+    )
+    assert imported(script, {"crc32c", "importlib.metadata"}) == ["crc32c"]
+
+
+def test_a_short_commands_first_log_line_has_the_usual_format() -> None:
+    script = (
+        "from cli.logs import configure_at_first_line; from raftlog.logs import get_logger;"
+        "configure_at_first_line('json', 'stdout'); get_logger().info('first')"
+    )
+    line = subprocess.check_output([sys.executable, "-c", script], text=True, timeout=60)
+    assert '"event": "first"' in line
+
+
 def test_a_history_is_analyzed_without_the_faults_and_the_systems(tmp_path) -> None:
     (tmp_path / "history.json").write_text(
         '[{"type": "invoke", "f": "write", "process": 0, "value": 1},'

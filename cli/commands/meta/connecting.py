@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
-from cli.logs import configure
+from cli.logs import configure_at_first_line
 from cli.shared_options import StoreTarget
 from cli.terminal.output import note
 from cli.variables import SECRET_VARIABLE
@@ -61,7 +61,7 @@ async def connected[T](members: StoreTarget, work: Callable[[Store], Awaitable[T
 
 
 async def _connected[T](members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
-    configure("text", "stderr")
+    configure_at_first_line("text", "stderr")
     import trio
 
     from metadata.store.host.client import connect

@@ -1,21 +1,39 @@
 """The command group `quorate meta` is assembled here from its subcommands."""
 
+from collections.abc import Iterator, Mapping
+from importlib import import_module
+
 import click
 
-from cli.commands.meta.auth import auth, role, user
-from cli.commands.meta.holding import elect, lock
-from cli.commands.meta.keys import compact, delete, get, put, range_
-from cli.commands.meta.lease import lease
-from cli.commands.meta.member import member
-from cli.commands.meta.recover import recover
-from cli.commands.meta.serve import serve
-from cli.commands.meta.snapshot import snapshot
-from cli.commands.meta.status import status
-from cli.commands.meta.txn import txn
-from cli.commands.meta.watch import watch
+MODULES = {
+    **{name: name for name in ("serve", "status", "member", "snapshot", "recover")},
+    **{name: name for name in ("watch", "txn", "lease")},
+    **dict.fromkeys(("auth", "user", "role"), "auth"),
+    **dict.fromkeys(("get", "put", "del", "range", "compact"), "keys"),
+    **dict.fromkeys(("lock", "elect"), "holding"),
+}
+"""The module of this package that defines each subcommand."""
+FUNCTIONS = {"del": "delete", "range": "range_"}
+"""The functions whose names differ from those of their subcommands."""
 
 
-@click.group()
+class _Subcommands(Mapping[str, click.Command]):
+    """The subcommands by name. Each is imported when it is looked up, so that one does not wait for
+    the imports of the others."""
+
+    def __getitem__(self, name: str) -> click.Command:
+        module = import_module(f"cli.commands.meta.{MODULES[name]}")
+        command: click.Command = getattr(module, FUNCTIONS.get(name, name))
+        return command
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(MODULES)
+
+    def __len__(self) -> int:
+        return len(MODULES)
+
+
+@click.group(commands=_Subcommands())
 def meta() -> None:
     """Use a replicated key-value store with locks and watches; run its members.
 
@@ -28,10 +46,3 @@ def meta() -> None:
     QUORATE_META_ALTERNATE_PEER_SECRET. QUORATE_META_KEY_PASSWORD is the password of an encrypted
     private key.
     """
-
-
-for command in (
-    *(serve, status, member, snapshot, recover, auth, user, role),
-    *(get, put, delete, range_, watch, txn, lease, lock, elect, compact),
-):
-    meta.add_command(command)
