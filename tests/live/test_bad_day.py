@@ -96,7 +96,7 @@ def test_killed(kafka):
 @pytest.mark.soak
 def test_bad_days_by_hand_and_by_a_seed(project: Path) -> None:
     tests = {
-        "test_election.py": files(DOCS / "start/testing.md")["test_election.py"],
+        "test_election.py": files(DOCS / "start/testing-faults.md")["test_election.py"],
         "test_by_hand.py": BY_HAND,
         "test_by_seed.py": BY_SEED,
     }

@@ -91,11 +91,16 @@ def test_getting_started(site):
 
 def test_the_test_for_duplicates_fails_for_a_naive_consumer(site):
     machine = site.machine(DESK)
-    test = block_of("start/testing.md", "def bill(")
+    test = block_of("start/testing-faults.md", "def bill(")
     follow(test.replaced({"if order.key() not in bills:": "if True:"}), machine)
     naive = machine.type(f"pytest -q {test.file}\n")
     assert naive.wait() == 1
     assert "assert [b'order-1', b'order-1'] == [b'order-1']" in naive.output
+
+
+def test_the_faults_of_the_fixture(site):
+    with reading("start/testing-faults.md", site.machine(DESK)):
+        pass
 
 
 def test_the_fixture(site):

@@ -5,7 +5,7 @@ from jepsen.faults import FAULTS
 from jepsen.links.proxies import open_proxies
 from jepsen.live.fixture_cluster import Brokers
 
-GUIDE = Path(__file__).resolve().parents[3] / "docs/start/testing.md"
+GUIDE = Path(__file__).resolve().parents[3] / "docs/start/testing-faults.md"
 
 
 def test_the_clean_up_waits_for_a_broker_that_still_lists_a_deleted_topic(tmp_path, monkeypatch):
