@@ -80,7 +80,8 @@ def start(nodes: int) -> tuple[float, float, float]:
             serves = time.perf_counter() - begin
             first_ack(about["bootstrap"])
             acknowledged = time.perf_counter() - begin
-            pids = [process.pid, *(broker["pid"] for broker in about["brokers"])]
+            children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text()
+            pids = [process.pid, *map(int, children.split())]
             return serves, acknowledged, sum(map(pss_mib, pids))
         finally:
             process.terminate()

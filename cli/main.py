@@ -14,6 +14,7 @@ from cli.exits import ExitCode, exit_code
 from cli.input import pointers
 from cli.input.encoding import require_text
 from cli.input.help_texts import keep_whole
+from cli.lean_imports import import_crc32c
 from cli.terminal.output import (
     echo,
     flush_stdout,
@@ -165,6 +166,12 @@ def _runs_compiled(arguments: Sequence[str]) -> bool:
     return arguments[0] == "consume" or (tuple(arguments[:2]) in COMPILED and not has_mutants)
 
 
+def _supervises_brokers(arguments: list[str]) -> bool:
+    """Return whether this command line runs the brokers of `quorate dev` or of the fixture."""
+    is_supervisor = arguments[:1] == ["dev"] or arguments[:2] == ["jepsen", "brokers"]
+    return is_supervisor and {"-h", "--help"}.isdisjoint(arguments)
+
+
 class LazyGroup(click.Group):
     """A click group that imports a command's module only to run it, so that `--help` stays fast."""
 
@@ -197,6 +204,7 @@ class LazyGroup(click.Group):
             if pointer := pointers.for_command(args):
                 ctx.fail(pointer)
             if _runs_compiled(args):
+                import_crc32c()
                 _use_compiled()
         if wanted not in COMMANDS and not ctx.resilient_parsing:
             from difflib import get_close_matches
@@ -252,6 +260,13 @@ def cli() -> None:
 
 def run_process() -> int:
     """Run the command line of this process, which must exit next, and return its exit code."""
+    if _supervises_brokers(sys.argv[1:]):
+        from cli.supervision import forking
+
+        try:
+            forking.launch()  # Each forked broker goes on here, with its own arguments.
+        except KeyboardInterrupt:
+            return ExitCode.INTERRUPTED
     complete_short_writes()
     code = main()
     if "jepsen" not in sys.modules:  # It runs users' modules, which may have files left to flush.

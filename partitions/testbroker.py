@@ -84,6 +84,8 @@ class Kafka:
         self.bootstrap = bootstrap
         """The bootstrap servers for clients: host:port, separated by commas."""
         self._process = process
+        self._supervisor: Process | None = None
+        """The process that runs the brokers, with faults or without."""
         self._registries: list[_Registry] = []
         """One schema registry for each open `own_schema_registry` block, the innermost last."""
         self._turn = Lock()
@@ -205,6 +207,10 @@ class Kafka:
 
         own = {"bootstrap.servers": self._own_bootstrap, "client.id": OWN_CLIENT}
         return FixtureAdmin(own | self._security, self._tell_remover)
+
+    def _tell_supervisor(self, command: str) -> None:
+        if self._supervisor is not None:
+            self._supervisor.do(command)
 
     def _tell_remover(self, *command: Any) -> None:
         self._remover.do(*command)
@@ -515,7 +521,7 @@ def _brokers(
         ready = process.read()
         kafka = Kafka(ready["bootstrap"], process if "own_bootstrap" in ready else None)
         kafka._own_bootstrap = ready.get("own_bootstrap", kafka.bootstrap)
-        kafka._settings = given
+        kafka._settings, kafka._supervisor = given, process
         if secure:
             kafka._client_config = ready["client_configs"][_ADMIN]
             lines = Path(kafka._client_config).read_text(encoding="utf-8").splitlines()

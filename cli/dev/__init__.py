@@ -11,7 +11,7 @@ It automates what an operator does by hand on several machines:
 
 The next run removes the temporary directories of killed runs (`temporary`). The console and the
 registry are `services`, which start when they are first used. The console's buttons send `controls`
-through `remote_control`.
+through `remote_control`, and the pytest fixture sends `fixture_commands`.
 
 Brokers get no special treatment: they run `quorate broker start` with an ordinary settings file.
 Readiness is checked as a client, and not reported by the processes. A single broker is a separate

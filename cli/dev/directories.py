@@ -76,7 +76,7 @@ def _disk_settings(plan: DevPlan, root: Path, of_test: Mapping[str, str]) -> dic
     One that has data starts anyway, so that its topics can be read or deleted.
     """
     nodes = len(plan.brokers)
-    settings, shortage = small_disks.fit(root, nodes, plans.wal_segment_bytes(nodes), of_test)
+    settings, shortage = small_disks.fit(root, nodes, plans.WAL_SEGMENT_BYTES, of_test)
     if shortage and not any(broker.formatted for broker in plan.brokers):
         raise shortage
     if shortage:

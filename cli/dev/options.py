@@ -16,6 +16,8 @@ class DevOptions:
     ready_timeout_s: float = 60.0
     grace_s: float = GRACE_S
     stop_with_stdin: bool = False
+    for_fixture: bool = False
+    """Whether standard input has commands of the pytest fixture."""
     registry: bool = False
     console_port: int | None = None
     """None selects the console's usual port if that is free, and 0 selects any free port."""

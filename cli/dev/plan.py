@@ -27,8 +27,8 @@ VOTERS_MAX = 3
 """The first brokers of a larger cluster are voters of the metadata quorum, the others observers."""
 CONSUMER_HEARTBEAT_MS = 500
 """Consumers heartbeat often, because that is how they learn of changes in their group."""
-ONE_NODE_WAL_SEGMENT_BYTES = 16 * 1024 * 1024
-DEFAULT_WAL_SEGMENT_BYTES = 64 * 1024 * 1024
+WAL_SEGMENT_BYTES = 16 * 1024 * 1024
+"""Smaller than a server's, because each broker writes two segments of zeros at its first start."""
 PLAN_FILE = "dev.json"
 FORMAT = 2
 """The plan file's version. Format 1 did not record which directories were formatted."""
@@ -225,6 +225,7 @@ def settings(broker: BrokerPlan, nodes: int, *, fsync: bool) -> dict[str, str | 
         "offsets.topic.replication.factor": min(nodes, REPLICATION_FACTOR_MAX),
         "transaction.state.log.replication.factor": min(nodes, REPLICATION_FACTOR_MAX),
         "share.coordinator.state.topic.replication.factor": min(nodes, REPLICATION_FACTOR_MAX),
+        "wal.part.bytes": WAL_SEGMENT_BYTES,
         # No wait for more members, as in Kafka's example file: users of `dev` would wait each time.
         "group.initial.rebalance.delay.ms": 0,
         "group.consumer.heartbeat.interval.ms": CONSUMER_HEARTBEAT_MS,
@@ -232,17 +233,7 @@ def settings(broker: BrokerPlan, nodes: int, *, fsync: bool) -> dict[str, str | 
     }
     if broker.store is not None:
         wanted["store.listener"] = str(broker.store)
-    if nodes == 1:
-        wanted["wal.part.bytes"] = wal_segment_bytes(nodes)
     return wanted if fsync else {**wanted, "unsafe.no.fsync": True}
-
-
-def wal_segment_bytes(nodes: int) -> int:
-    """Return the size of the brokers' WAL segments on a large disk.
-
-    Small ones start faster, because two are preallocated before the first write.
-    """
-    return ONE_NODE_WAL_SEGMENT_BYTES if nodes == 1 else DEFAULT_WAL_SEGMENT_BYTES
 
 
 def toml(wanted: dict[str, str | int | bool]) -> str:

@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from subprocess import Popen
 from typing import Any
 
 import trio
@@ -17,7 +16,7 @@ from cli.dev.options import DevOptions, broker_command
 from cli.dev.plan import BrokerPlan, DevPlan
 from cli.dev.services import Service
 from cli.exits import ExitCode
-from cli.supervision import processes
+from cli.supervision import forking, processes
 from cli.supervision.kept_process import KeptProcess, how
 from cli.supervision.restarts import RestartPolicy
 from partitions.clients.kafka import NO_RETRY, Client, ClientError, Network
@@ -27,6 +26,7 @@ from partitions.clients.tools.provisioning.security import ADMIN
 from partitions.clients.tools.target import Target
 from partitions.protocol.wire import ApiKey
 from raftlog.addresses import Address
+from raftlog.fork_server import ChildProcess
 
 TAIL_LINES = 15
 TAIL_BYTES = 16 * 1024
@@ -34,7 +34,7 @@ TAIL_BYTES = 16 * 1024
 Say = Callable[[str], None]
 CommandOf = Callable[[BrokerPlan], list[str]]
 ASK_TIMEOUT_S = 2.0
-POLL_S = 0.05
+POLL_S = 0.01
 VERSIONS = {ApiKey.METADATA: 4}
 
 
@@ -48,7 +48,7 @@ class Supervisor:
         say: Say,
         command: CommandOf | None = None,
         refused: Mapping[int, str] | None = None,
-        started: Mapping[int, Popen[bytes]] | None = None,
+        started: Mapping[int, ChildProcess] | None = None,
         services: Sequence[Service] = (),
         commands: socket.socket | None = None,
     ) -> None:
@@ -210,9 +210,10 @@ class Supervisor:
         )
         self._give_up(broker, *await kept.run())
 
-    def _start(self, broker: BrokerPlan) -> Popen[bytes]:
+    def _start(self, broker: BrokerPlan) -> ChildProcess:
         process = self._started.pop(broker.id, None)
         command = (self._command or broker_command)(broker)
+        process = process or forking.SERVER.start(command, broker.log)
         return process or processes.start(broker.log, command)
 
     async def _offer(self, service: Service) -> None:

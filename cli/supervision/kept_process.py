@@ -3,7 +3,6 @@
 import os
 import signal
 from collections.abc import Callable
-from subprocess import Popen
 from typing import NamedTuple
 
 import trio
@@ -12,6 +11,7 @@ from cli.exits import ExitCode
 from cli.supervision.processes import GRACE_S
 from cli.supervision.restarts import RestartPolicy
 from raftlog import system
+from raftlog.fork_server import ChildProcess
 
 POLL_S = 0.05
 FINAL = (ExitCode.USAGE, ExitCode.PRECONDITION)
@@ -31,7 +31,7 @@ class KeptProcess:
     def __init__(
         self,
         name: str,
-        start: Callable[[], Popen[bytes]],
+        start: Callable[[], ChildProcess],
         say: Callable[[str], None],
         *,
         policy: RestartPolicy | None,
@@ -57,7 +57,7 @@ class KeptProcess:
         self._grace_s = grace_s
         self._on_change = on_change
         self._last_lines = last_lines
-        self._process: Popen[bytes] | None = None
+        self._process: ChildProcess | None = None
 
     @property
     def pid(self) -> int | None:
@@ -66,8 +66,7 @@ class KeptProcess:
 
     def kill(self) -> None:
         """Kill the process with SIGKILL. `run` then restarts it, if the policy allows."""
-        if self._process is not None:
-            self._process.kill()
+        self.send_signal(signal.SIGKILL)
 
     def send_signal(self, number: signal.Signals) -> None:
         """Signal the process, if it runs."""
@@ -106,21 +105,21 @@ class KeptProcess:
             self._process = None
             self._on_change()
 
-    async def _stop(self, process: Popen[bytes]) -> None:
+    async def _stop(self, process: ChildProcess) -> None:
         """Send SIGTERM, and then SIGKILL after the grace period or as soon as `hurry` is set."""
         assert process.stdin is not None
         with trio.CancelScope(shield=True):
             if process.poll() is None:
-                process.terminate()
+                process.send_signal(signal.SIGTERM)
                 process.send_signal(signal.SIGCONT)  # it may be paused
                 await self._wait_gracefully(process)
-            if process.returncode is None:
+            if process.poll() is None:
                 self._say(f"{self._name} (pid {process.pid}) did not stop: killed")
-                process.kill()
+                process.send_signal(signal.SIGKILL)
                 await _end_of(process)
         process.stdin.close()
 
-    async def _wait_gracefully(self, process: Popen[bytes]) -> None:
+    async def _wait_gracefully(self, process: ChildProcess) -> None:
         with trio.move_on_after(self._grace_s) as scope:
             async with trio.open_nursery() as nursery:
 
@@ -133,7 +132,7 @@ class KeptProcess:
                 nursery.cancel_scope.cancel()
 
 
-async def _end_of(process: Popen[bytes]) -> int:
+async def _end_of(process: ChildProcess) -> int:
     """Wait for the process to exit; returns its exit status."""
     while process.poll() is None:
         descriptor = system.exit_descriptor(process.pid)

@@ -14,6 +14,7 @@ from typing import IO, Final, Protocol
 
 from jepsen.hosts.process_reaper import Reaper
 from jepsen.hosts.process_tree import State
+from raftlog.fork_server import ChildProcess
 
 RUN_S: Final = 240.0
 OUTPUT_BYTES_MAX: Final = 1 << 20
@@ -88,7 +89,7 @@ class Host(Protocol):
 class LocalProcess:
     """A `NodeProcess` on this machine."""
 
-    def __init__(self, reaper: Reaper, process: subprocess.Popen[bytes]) -> None:
+    def __init__(self, reaper: Reaper, process: ChildProcess) -> None:
         self.pid, self.poll = process.pid, process.poll
         self._reaper, self._process = reaper, process
         tree = self._tree = reaper.tree(process.pid)
@@ -108,6 +109,8 @@ class LocalProcess:
         if self._tree.state() != "down":
             return False
         self._process.wait()
+        if self._process.stdin is not None:
+            self._process.stdin.close()
         self._reaper.forget(self.pid)
         return True
 

@@ -65,6 +65,10 @@ class Reaper:
             start_new_session=True,
         )
 
+    def include(self, pid: int) -> None:
+        """Treat the leader of a process group as a node, although `start` has not started it."""
+        self._tell(f"also {pid}")
+
     def tree(self, pid: int) -> ProcessTree:
         """Return the tree of all processes of a node, given the id of the process that `start`
         returned."""

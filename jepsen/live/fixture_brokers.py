@@ -30,8 +30,10 @@ from jepsen.links.kafka_relay import RequestFaults
 from jepsen.links.proxies import missing, open_proxies
 from jepsen.live.fixture_cluster import Brokers
 from jepsen.live.nemesis import LiveNemesis
+from partitions.clients.fixture.dynamic_settings import DynamicSettings
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
+from raftlog.fork_server import ForkServer
 
 END_OF_INPUT: Final = "\x04"
 CALM_S: Final = (0.0, 1.0)
@@ -59,6 +61,9 @@ class FaultInjector:
         self._story: list[str] = []
         self._requests_before = 0
         self.wait_for_metadata = brokers.wait_for_metadata
+        addresses = list(map(brokers.address, brokers.nodes))
+        settings = DynamicSettings(addresses, brokers.client_security.settings)
+        self.save_settings, self.restore_settings = settings.save, settings.restore
 
     def begin_test(self) -> None:
         """Start a new log of faults."""
@@ -254,14 +259,21 @@ def _named[E: IntEnum](names: type[E], wanted: str) -> E:
 
 
 def main(
-    directory: Path, count: int, settings: Mapping[str, str], *, secure: bool, port: int
+    directory: Path,
+    count: int,
+    settings: Mapping[str, str],
+    *,
+    secure: bool,
+    port: int,
+    forks: ForkServer,
 ) -> None:
     """Run this many brokers. Raises SettingsRefused and Unsuitable."""
     reason = missing()
     if reason is not None:
         raise Unsuitable(reason)
     with open_proxies(count) as links:
-        brokers = Brokers(directory, links, range(1, count + 1), settings, secure=secure)
+        nodes = range(1, count + 1)
+        brokers = Brokers(directory, links, nodes, settings, secure=secure, forks=forks)
         try:
             brokers.start()
             if port:

@@ -10,11 +10,12 @@ from typing import Any, Final
 
 from jepsen.clients.blocking import Work, ask
 from jepsen.clients.client import Unsuitable
+from jepsen.hosts.host import LocalProcess
 from jepsen.links.kafka_relay import EncryptedRelay, KafkaRelay, RequestFaults
 from jepsen.links.proxies import Proxies
 from jepsen.links.relay import Relay
 from jepsen.systems.brokers import ClientSecurity
-from jepsen.systems.processes import POLL_S, READY_S
+from jepsen.systems.processes import READY_S
 from jepsen.systems.quorate import Quorate
 from metadata.cluster.acls import ANY
 from metadata.cluster.records import FirstUser
@@ -25,10 +26,12 @@ from partitions.clients.tools.provisioning.formatting import format_directory
 from partitions.protocol import wire
 from raftlog import system
 from raftlog.disk.properties import Properties, Voter
+from raftlog.fork_server import ForkServer
 
 WAL_SEGMENT_BYTES: Final = 8 * 1024 * 1024
 """Small, because each broker preallocates two segments."""
 SETTLE_S: Final = 15.0
+POLL_S: Final = 0.02
 ALL_USERS: Final = wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(
     users=None
 )
@@ -55,6 +58,7 @@ class Brokers(Quorate):
     """
 
     separate_clients = frozenset[str]()
+    _poll_s = POLL_S
     no_clock_faults = no_disk_faults = "the brokers were started before the test"
     no_replacements = no_reassignments = "a test decides on the replicas of its topics"
 
@@ -67,9 +71,10 @@ class Brokers(Quorate):
         *,
         secure: bool = False,
         relay: Callable[[], Relay] | None = None,
+        forks: ForkServer | None = None,
     ) -> None:
         """`of_test` has the broker settings that the test has given. A `relay` replaces the one
-        that injects `request_faults`."""
+        that injects `request_faults`. `forks` starts the brokers, if it can."""
         super().__init__(directory, links, nodes)
         self.disks.volumes = None
         self.request_faults = RequestFaults()
@@ -81,6 +86,7 @@ class Brokers(Quorate):
         self.is_draining = False
         """Whether the fault `transfer` may have left a broker that does not want to lead."""
         self._proxies = links
+        self._forks = forks or ForkServer()
         self._fixed_address = ""
         self._of_test = of_test or {}
         self._disk = small_disks.fit(directory, len(nodes), WAL_SEGMENT_BYTES, self._of_test)
@@ -152,6 +158,19 @@ class Brokers(Quorate):
             )
         self.heal()
         self.wait_until(self.knows_all)
+
+    def _start(self, node: int) -> None:
+        if node in self._running:  # its first process has ended, but children may be left
+            self._running[node].kill()
+        # The pipe ends the broker even if this process is killed before the reaper knows of it.
+        command = [*self.command(node), "--stop-with-stdin"]
+        forked = self._forks.start(command, self.directory / f"{node}.log", self.directory)
+        if forked is None:
+            super()._start(node)
+            return
+        self._reaper.include(forked.pid)
+        self._running[node] = LocalProcess(self._reaper, forked)
+        self.links.started(node, forked.pid)
 
     def serve_at(self, port: int) -> None:
         """Let clients bootstrap from this port of 127.0.0.1, whichever broker a fault hits."""

@@ -51,6 +51,7 @@ class Processes:
     """Why partitions cannot move to other nodes; empty if they can."""
     stop_signal: ClassVar[signal.Signals] = signal.SIGTERM
     """The signal for a graceful shutdown."""
+    _poll_s = POLL_S
     start_timeout_s = READY_S
     """How long nodes may take to serve after their start; `--start-timeout` sets it."""
     failover_s: float | None = None
@@ -189,7 +190,7 @@ class Processes:
                     waited = f"after {self.start_timeout_s:g} s (--start-timeout gives it more)"
                     said = f"does not serve {waited}: {self._last_words(node)}"
                     raise Unsuitable(f"node {node} {said}")
-                time.sleep(POLL_S)  # other processes have no event to wait for
+                time.sleep(self._poll_s)  # other processes have no event to wait for
 
     def _last_words(self, node: int) -> str:
         path, lines = self.directory / f"{node}.log", []

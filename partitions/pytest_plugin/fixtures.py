@@ -53,7 +53,8 @@ def _kafka_faults(request: pytest.FixtureRequest) -> Iterator[Kafka]:
 
 @pytest.fixture
 def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
-    """Provide the session's Kafka broker, and delete the topics that the test has created.
+    """Provide the session's Kafka broker, and afterwards delete the topics that the test has
+    created, and undo its changes of broker settings and quotas.
 
     `kafka.bootstrap` is its address, and `kafka.schema_registry` the URL of an empty registry.
     """
@@ -63,11 +64,13 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     if broker._settings.get("delete.topic.enable", "").strip().lower() == "false":
         pytest.fail(UNDELETABLE, pytrace=False)
     before = broker._admin.snapshot()
+    broker._tell_supervisor("save_settings")
     hints.is_after_transactions = broker in hints.with_transactions
 
     def clean_up() -> None:
         if broker._process is not None and (is_marked(item) or clusters.shared_size):
             broker.heal()
+        broker._tell_supervisor("restore_settings")  # first: a limit may hinder the other steps
         broker._end_rebalances()
         if broker.topics() - before.topics and broker._admin.has_transactions:
             hints.with_transactions.add(broker)

@@ -10,8 +10,8 @@ use only POSIX, which `tests/raftlog/test_system.py` enforces.
   `descriptors` has wakeups and the limit on open files.
 - The network: `connections` sets TCP options, `socket_owners` finds the process behind a socket,
   and `tcp_counts` counts traffic.
-- Processes: `processes` describes them, `memory` measures and tunes this one's memory, and
-  `service_manager` notifies systemd.
+- Processes: `processes` describes them, `memory` measures and tunes this one's memory, `forks`
+  serves the fork server, and `service_manager` notifies systemd.
 - `kernel` reads /proc, or runs a tool instead, for the other modules.
 """
 
@@ -45,6 +45,7 @@ try:
         sync,
         write_at,
     )
+    from raftlog.system.forks import adopting_orphans, can_fork, close_inherited, set_command_line
     from raftlog.system.memory import (
         Memory,
         cgroup_memory_limits,
@@ -84,9 +85,12 @@ __all__ = [
     "NotifySocket",
     "RunningProcess",
     "WakeupDescriptor",
+    "adopting_orphans",
+    "can_fork",
     "can_preload",
     "cgroup_memory_limits",
     "client_context",
+    "close_inherited",
     "describe",
     "cpu_throttling",
     "die_first",
@@ -112,6 +116,7 @@ __all__ = [
     "regular_file",
     "secret_file",
     "send_at_once",
+    "set_command_line",
     "spare_descriptor",
     "start_time",
     "sync",

@@ -39,6 +39,46 @@ def test_nothing_is_left_when_the_tests_are_killed(project: Path) -> None:
     wait_for(lambda: not left(project), PATIENCE_S, "the broker's end")
 
 
+FORKED = """
+import os, signal
+from pathlib import Path
+from tests.live.user_project import of_project
+
+def test_forked(kafka):
+    if "," in kafka.bootstrap:
+        with kafka.outage():
+            pass
+    folders = [Path(f"/proc/{pid}") for pid in of_project(Path.cwd())]
+    stacks = {}  # A forked process has its stack where its origin has it.
+    for folder in folders:
+        words = (folder / "cmdline").read_text().split("\\0")
+        if "broker" in words or "quorate: fork server" in words:
+            stacks[folder] = (folder / "stat").read_text().rpartition(")")[2].split()[25]
+    print("processes", len(stacks), "stacks", len(set(stacks.values())), flush=True)
+    if "," in kafka.bootstrap:
+        from confluent_kafka.admin import AdminClient, NewTopic
+        admin = AdminClient(kafka.client_settings() | {"log_level": 0})
+        admin.create_topics([NewTopic("orders", 1, 3)])["orders"].result(30)
+        kafka.pause("orders")
+    os.kill(os.getpid(), signal.NAME)
+"""
+
+
+@pytest.mark.parametrize(
+    "case",
+    first(2, [(1, "SIGINT"), (3, "SIGKILL"), (1, "SIGKILL"), (3, "SIGINT")]),
+)
+def test_brokers_are_forked_and_end_with_pytest(project: Path, case: tuple[int, str]) -> None:
+    brokers, ending = case
+    header = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
+    header += "import pytest; pytestmark = pytest.mark.bad_day\n" if brokers > 1 else ""
+    (project / "test_forked.py").write_text(header + FORKED.replace("NAME", ending))
+    done = run(project, "test_forked.py", "-s")
+    assert f"processes {brokers + 1} stacks 1" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == (-signal.SIGKILL if ending == "SIGKILL" else 2)
+    wait_for(lambda: not left(project), PATIENCE_S, "the brokers' end")
+
+
 def test_projects_that_do_not_use_it_import_nothing_of_it(project: Path) -> None:
     done = run(project, "test_without.py")
     assert done.returncode == 0, done.stdout + done.stderr

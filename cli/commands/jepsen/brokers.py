@@ -20,15 +20,17 @@ def brokers(
 ) -> None:
     """Run brokers for the fixture `kafka`, which sends commands on standard input."""
     from cli.dev import temporary
+    from cli.supervision.forking import SERVER
     from jepsen.clients.client import Unsuitable
     from jepsen.live import fixture_brokers
 
+    settings = json.loads(fixture_settings)
     temporary.remove_abandoned()
     with temporary.locked_directory() as directory, ExitStack() as cleaning:
         cleaning.callback(shutil.rmtree, directory, ignore_errors=True)
         try:
             fixture_brokers.main(
-                directory, count, json.loads(fixture_settings), secure=secure, port=fixture_port
+                directory, count, settings, secure=secure, port=fixture_port, forks=SERVER
             )
         except Unsuitable:  # logs say why
             temporary.keep(directory)

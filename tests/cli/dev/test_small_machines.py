@@ -34,8 +34,8 @@ def test_most_of_a_small_disk_is_left_for_records(prepared, nodes, free_mib):
     assert 2 * nodes * segment + reserve <= free_mib / 4
 
 
-def test_a_large_disk_has_a_servers_settings(prepared):
-    assert prepared(2000, 3) == (64, 256)
+def test_a_large_disk_has_the_usual_settings(prepared):
+    assert prepared(2000, 3) == (16, 256)
 
 
 def test_a_test_may_make_its_disk_count_as_full(prepared):

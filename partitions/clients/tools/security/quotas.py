@@ -11,7 +11,7 @@ from metadata.input.units import bytes_per_second, is_bare
 from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
-    from partitions.clients.kafka import Client
+    from partitions.clients.kafka import Client, Destination
 
 UNITS: Final[Mapping[str, str]] = {
     "producer_byte_rate": "B/s",
@@ -106,8 +106,13 @@ def typed_owner(typed: QuotaOwner, default: str) -> QuotaOwner:
     return typed._replace(user=typed.user and typed_user(typed.user))
 
 
-async def describe(client: Client, entity: QuotaOwner) -> list[QuotaRow]:
-    """Return a row for each quota whose entity matches the fields of `entity` that are not None."""
+async def describe(
+    client: Client, entity: QuotaOwner, to: Destination | None = None
+) -> list[QuotaRow]:
+    """Return a row for each quota whose entity matches the fields of `entity` that are not None.
+
+    The request goes `to` that broker, by default to any.
+    """
     from partitions.clients.kafka import ANY
     from partitions.protocol import wire
 
@@ -122,7 +127,7 @@ async def describe(client: Client, entity: QuotaOwner) -> list[QuotaRow]:
         components=components, strict=False
     )
     rows: list[QuotaRow] = []
-    for entry in (await client.request(ANY, request)).entries or ():
+    for entry in (await client.request(to or ANY, request)).entries or ():
         names = {part.entity_type: part.entity_name or "" for part in entry.entity}
         owner = QuotaOwner(*map(names.get, KINDS.values()))
         for value in entry.values:
