@@ -54,6 +54,11 @@ def test_readme(site):
         wait_for(lambda: "Bootstrap address" in cluster.output, SOON_S, "the brokers")
         assert "1000" in page.follow("quorate consume").split()
         cluster.interrupt()
+        cluster = machine.start("make quorum")
+        wait_for(lambda: "Bootstrap address" in cluster.output, SOON_S, "the brokers")
+        assert "rm -r .quorum" in cluster.output
+        assert "1000" in machine.run("quorate consume greetings --until-end").split()
+        cluster.interrupt()
         page.take("pip install")  # This machine has no package index; `test_install` runs pip.
         for text in FAILOVER:
             page.take(text)
