@@ -42,13 +42,14 @@ def test_nothing_is_left_when_the_tests_are_killed(project: Path) -> None:
 FORKED = """
 import os, signal
 from pathlib import Path
-from tests.live.user_project import of_project
 
 def test_forked(kafka):
     if "," in kafka.bootstrap:
         with kafka.outage():
             pass
-    folders = [Path(f"/proc/{pid}") for pid in of_project(Path.cwd())]
+    supervisor = kafka._supervisor._process.pid
+    children = Path(f"/proc/{supervisor}/task/{supervisor}/children").read_text().split()
+    folders = [Path("/proc", pid) for pid in children]
     stacks = {}  # A forked process has its stack where its origin has it.
     for folder in folders:
         words = (folder / "cmdline").read_text().split("\\0")

@@ -59,7 +59,9 @@ def test_a_store_that_lists_what_is_no_address_opens_and_can_be_corrected(
         assert store.get("a").value == b"1"
         assert any(MISSPELT in each.get("run", "") for each in logs)
         store.update_member("[a%b]:1", address)
-        monkeypatch.setattr("cli.commands.meta.connecting.configure", lambda *how: None)
+        monkeypatch.setattr(
+            "cli.commands.meta.connecting.configure_at_first_line", lambda *how: None
+        )
         done = CliRunner().invoke(member_command, ["remove", MISSPELT, "--address", address])
         assert done.exit_code == 0, done.output
         assert [each.address for each in store.members()] == [address]

@@ -98,7 +98,7 @@ def test_authentication_is_refused_where_anybody_can_be_a_member(
 
 
 def test_the_commands_manage_users(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
-    monkeypatch.setattr("cli.commands.meta.connecting.configure", lambda *_: None)
+    monkeypatch.setattr("cli.commands.meta.connecting.configure_at_first_line", lambda *_: None)
     (address,) = addresses(1)
 
     def run(line: str, given: str = "", code: int = 0) -> Any:
