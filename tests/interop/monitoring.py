@@ -165,8 +165,10 @@ def _refused(watched: Watched) -> None:
 
 
 def _lagging(watched: Watched) -> None:
+    watched.quorate("queue work jobs --until-end -- true")  # Waiting jobs would fire it too.
     watched.quorate("produce orders", b"an order\n" * 3000)
-    wait_for(lambda: watched.values("quorate_group_stalled_seconds"), 2 * PATIENCE_S, "a stall")
+    stalled = 'quorate_group_stalled_seconds{group="billing"}'
+    wait_for(lambda: watched.values(stalled), 2 * PATIENCE_S, "a stall")
     watched.expect("QuorateGroupStuck")
     watched.quorate("group reset-offsets billing --topic orders --to-latest --execute")
     watched.expect_none()
