@@ -12,7 +12,7 @@ from partitions.clients.copy.backup.layout import BackupFile, CommitCut, Partiti
 from partitions.clients.copy.backup.points import positions_of
 from partitions.clients.copy.backup.repository import Repository, cover
 from partitions.clients.copy.cluster import uncommitted
-from partitions.clients.copy.cluster.commit_bounds import EndPasses
+from partitions.clients.copy.cluster.commit_bounds import EndPasses, may_have_offsets
 from partitions.clients.copy.cluster.source import ClusterSource
 from partitions.clients.copy.model import (
     BackupDamaged,
@@ -122,7 +122,14 @@ class CutRecorder:
         is_busy |= any(each.markers for each in partitions.values())
         is_continued = bool(_log_to_continue(self._base))
         cut = CommitCut(partitions, log, began_ms, self._has_markers, is_busy, is_continued)
+        if is_busy and not log and await self._may_lack_first_offsets(point.description):
+            cut = replace(cut, may_lack_first_offsets=True)
         return replace(point, files=files, has_transactions=True, cut=cut)
+
+    async def _may_lack_first_offsets(self, description: ClusterDescription) -> bool:
+        if any(group.offsets and not group.is_share for group in description.groups):
+            return False
+        return await may_have_offsets(self._source.client, {t.name for t in description.topics})
 
     async def _partition_cuts(
         self, point: RecoveryPoint, passes: EndPasses

@@ -153,6 +153,8 @@ class CommitCut(Struct, frozen=True):
     """Whether a transaction may have committed since `began_ms`."""
     is_log_continued: bool = False
     """Whether `__consumer_offsets` was read from where an earlier point had stopped."""
+    may_lack_first_offsets: bool = False
+    """Whether a point without `log` and without offsets may have missed a group's first commit."""
 
 
 class SegmentParts(Struct, frozen=True):

@@ -269,13 +269,13 @@ class _Cut:
         """Return whether a restored transaction may have committed offsets after the lower point
         had read them."""
         before, after = _offsets(self._lower, self._all), _offsets(self._upper, self._all)
+        assert self._upper.cut is not None
         if not before and not after:
-            return False
+            return self._upper.cut.may_lack_first_offsets
         if self._lower and self._lower.cut and self._lower.cut.is_busy:
             return True
         if self._is_point:
             return False
-        assert self._upper.cut is not None
         taken_ms = self._lower.description.taken_ms if self._lower else 0
         has_later = any(e.is_due and e.marker.time_ms >= taken_ms for own in parts for e in own)
         return (has_later or not self._lower) and (before != after or self._upper.cut.is_busy)

@@ -6,11 +6,14 @@ the end of one pass has all its records below the ends of the next one.
 """
 
 from collections.abc import Collection, Iterable
+from functools import partial
 from typing import NamedTuple
 
 from partitions.clients.kafka import Client, ClientError, TopicPartition, offsets, transactions
+from partitions.clients.kafka.groups.descriptions import GroupProtocol, list_all_groups
 from partitions.clients.kafka.read_ends import MARKERS_S
 from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from raftlog.backoff import Backoff
 
@@ -67,6 +70,23 @@ async def latest_offsets(
     asked = dict.fromkeys(partitions, offsets.LATEST)
     ends = await offsets.list_offsets(client, asked, committed=committed)
     return {at: end.offset for at, end in ends.items() if not isinstance(end, ClientError)}
+
+
+async def may_have_offsets(client: Client, topics: Collection[str]) -> bool:
+    """Return False if no group that the user may describe has committed in these topics."""
+    client = client.retrying_briefly(MARKERS_S)
+    try:
+        listed = await client.retrying(partial(list_all_groups, client), idempotent=True)
+        groups = [each.group for each in listed if each.type != GroupProtocol.SHARE]
+        found = await offsets.committed_of_all(client, groups)
+    except ClientError:
+        return True
+    return any(
+        own.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED
+        if isinstance(own, ClientError)
+        else any(at.topic in topics for at in own)
+        for own in found.values()
+    )
 
 
 async def _await_markers(client: Client) -> None:

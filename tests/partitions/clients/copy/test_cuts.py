@@ -1,5 +1,6 @@
 """A restore has each transaction wholly or not at all, or says that this is unknown."""
 
+from functools import partial
 from itertools import count
 from random import Random
 
@@ -243,6 +244,23 @@ def test_without_the_log_of_offsets_only_a_quiet_point_is_certain(monkeypatch):
         assert await teller.restored(times[1]) is Doubt.NO_COMMITS
         await backup_beside(site, teller.transfer, 0)
         assert await teller.restored() is Doubt.NO_COMMITS
+
+    monkeypatch.setattr(commit_bounds, "offsets_partitions", lambda metadata: [])
+    tell(story, settings=SETTINGS)
+
+
+@pytest.mark.parametrize("commits_offsets", [True, False])
+def test_without_the_log_of_offsets_a_first_commit_is_not_missed(monkeypatch, commits_offsets):
+    async def story(site):
+        teller = Teller(site, 2)
+        for name in ("debits", "credits", "orders"):
+            await site.topic(name)
+        await teller.producer.start()
+        await teller.begin()
+        end = teller.finish if commits_offsets else partial(teller.producer.end, commits=True)
+        await backup_beside(site, end, 0)
+        doubt = (await site.restore()).plan.doubt
+        assert doubt is (Doubt.NO_COMMITS if commits_offsets else None)
 
     monkeypatch.setattr(commit_bounds, "offsets_partitions", lambda metadata: [])
     tell(story, settings=SETTINGS)
