@@ -8,7 +8,8 @@ Most checkers are for one kind of workload:
 - `delays` checks delay topics, with the clock faults that `wall_clocks` tracks.
 - `schemas` checks the schema registry.
 - `linearizability` checks registers and other `models`, with `linearization_search`.
-- `locks`, `watches`, `sets`, `bank` and `total_queue` check the workloads of those names.
+- `locks`, `semaphores`, `watches`, `sets`, `bank` and `total_queue` check the workloads of those
+  names.
 - `transactions` checks isolation levels, and `foreign` the workloads of other programs.
 
 The others apply to all workloads, guided by each workload's `expectations`:

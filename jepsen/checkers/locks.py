@@ -41,18 +41,8 @@ def judge(history: Iterable[Op], *, expires: bool = False, lease_s: float = 0) -
     history = list(history)
     calls = indexed(history)
     acquired, uses = successes(calls, "acquire"), successes(calls, "use")
-    tokens = Counter(each.value for each in acquired)
-    last = {each.value: each for each in acquired}
-    found = {
-        "duplicate-token": [
-            f"{_name(each, history)} got a token that was given {tokens[token]} times"
-            for token, each in last.items()
-            if tokens[token] > 1
-        ],
-        "token-order": _lower(acquired, history),
+    found = wrong_tokens(calls, history) | {
         "use-after-loss": _lower(uses, history),
-        "future-read": _early(acquired, uses, history),
-        "unexpected": _foreign(calls),
         "overlapping-holds": _overlaps(_holds(calls), history),
         "broken-lease": _within_leases(calls, history, lease_s),
     }
@@ -62,8 +52,25 @@ def judge(history: Iterable[Op], *, expires: bool = False, lease_s: float = 0) -
     return Verdict(not wrong if acquired else None, anomalies, figures)
 
 
-def is_contended(history: Iterable[Op]) -> bool:
-    """Return whether any process asked for the lock while another one held it."""
+def wrong_tokens(calls: list[Span], history: list[Op]) -> dict[str, Iterable[str]]:
+    """Return the messages for each anomaly of tokens, which a semaphore must not have either."""
+    acquired = successes(calls, "acquire")
+    tokens = Counter(each.value for each in acquired)
+    last = {each.value: each for each in acquired}
+    return {
+        "duplicate-token": [
+            f"{name_of(each, history)} got a token that was given {tokens[token]} times"
+            for token, each in last.items()
+            if tokens[token] > 1
+        ],
+        "token-order": _lower(acquired, history),
+        "future-read": _early(acquired, successes(calls, "use"), history),
+        "unexpected": _foreign(calls),
+    }
+
+
+def is_contended(history: Iterable[Op], limit: int = 1) -> bool:
+    """Return whether any process asked for the lock while `limit` others held it."""
     holders, asking = set[int | str](), set[int | str]()
     for op in history:
         if op.f == "acquire":
@@ -72,7 +79,7 @@ def is_contended(history: Iterable[Op]) -> bool:
             holders.add(op.process)
         elif op.f in ("acquire", "release") or op.type in (FAIL, INFO):
             holders.discard(op.process)
-        if holders and asking:
+        if len(holders) >= limit and asking:
             return True
     return False
 
@@ -88,14 +95,14 @@ def _lower(found: list[Success], ops: list[Op]) -> Iterator[str]:
     for each in found:
         earlier = bisect(ends, each.begun)
         if earlier and each.value < highest[earlier - 1].value:
-            yield f"{_name(each, ops)} after {_name(highest[earlier - 1], ops)}"
+            yield f"{name_of(each, ops)} after {name_of(highest[earlier - 1], ops)}"
 
 
 def _early(acquired: list[Success], uses: list[Success], ops: list[Op]) -> Iterator[str]:
     asked = {each.value: each.begun for each in reversed(acquired)}
     for use in uses:
         if use.ended < asked.get(use.value, 0):
-            yield f"{_name(use, ops)} used the lock before anybody asked for this token"
+            yield f"{name_of(use, ops)} used the lock before anybody asked for this token"
 
 
 def _foreign(calls: list[Span]) -> Iterator[str]:
@@ -135,7 +142,7 @@ def _overlaps(holds: list[Success], ops: list[Op]) -> Iterator[str]:
     longest: Success | None = None
     for hold in sorted(holds, key=attrgetter("begun")):
         if longest and hold.begun < longest.ended:
-            yield f"{_name(hold, ops)} got the lock while {_name(longest, ops)} held it"
+            yield f"{name_of(hold, ops)} got the lock while {name_of(longest, ops)} held it"
         if longest is None or hold.ended > longest.ended:
             longest = hold
 
@@ -160,11 +167,12 @@ def _within_leases(calls: list[Span], ops: list[Op], lease_s: float) -> Iterator
             first = min(asked[other.begun], asked[hold.begun])
             age_s = (ops[hold.begun].time - ops[first].time) / 1e9
             if 0 < age_s < lease_s and is_calm(first, hold.begun):
-                yield f"{_name(hold, ops)} got the lock during the lease of {_name(other, ops)}"
+                yield f"{name_of(hold, ops)} got the lock during the lease of {name_of(other, ops)}"
                 break
         held.append(hold)
 
 
-def _name(each: Success, ops: list[Op]) -> str:
+def name_of(each: Success, ops: list[Op]) -> str:
+    """Describe a holder's operation for a message."""
     at_s = ops[each.begun].time / 1e9
     return f"process {each.process} with token {each.value} at {at_s:.6f} s"

@@ -8,7 +8,7 @@ import metadata.blocking
 from jepsen.clients.client import Failed, Unknown, number_in
 from jepsen.clients.key_value import Found
 from jepsen.clients.watches import PREFIX, Event, Watching
-from metadata.store.errors import OutcomeUnknown, StoreError
+from metadata.store.errors import LeaseLost, OutcomeUnknown, StoreError
 from metadata.store.values import KeyValue
 
 TIMEOUT_S: Final = 5.0
@@ -104,7 +104,8 @@ class _StoreEvents:
 class StoreLock:
     """A `Client` that acquires, uses and releases a lock of quorate's key-value store."""
 
-    def __init__(self, address: str) -> None:
+    def __init__(self, address: str, limit: int = 1) -> None:
+        self._limit = limit
         self._store = metadata.blocking.connect(address, timeout=TIMEOUT_S)
         self._holding = ExitStack()
         self._held: Any = None
@@ -113,11 +114,11 @@ class StoreLock:
         """Acquire, use or release the lock, and return the holder's fencing token."""
         try:
             if f == "acquire":
-                wanted = self._store.lock(LOCK, ttl=LOCK_TTL_S, wait=LOCK_WAIT_S)
+                wanted = self._store.lock(LOCK, limit=self._limit, ttl=LOCK_TTL_S, wait=LOCK_WAIT_S)
                 self._held = self._holding.enter_context(wanted)
             token: int = self._held.token
             if f == "use":
-                self._held.check()
+                self._use()
             elif f == "release":
                 self._holding.close()
         except OutcomeUnknown as error:
@@ -127,6 +128,9 @@ class StoreLock:
             raise Failed(str(error)) from error
         return token
 
+    def _use(self) -> None:
+        self._held.check()
+
     def _let_go(self) -> None:
         with suppress(StoreError):  # the lock may be lost already
             self._holding.close()
@@ -134,3 +138,13 @@ class StoreLock:
     def close(self) -> None:
         self._let_go()
         self._store.close()
+
+
+class StoreSemaphore(StoreLock):
+    """A `Client` for a semaphore of quorate's key-value store. Like a holder that was paused, it
+    writes without asking whether it still holds the semaphore, and leaves that to `is_owner`."""
+
+    def _use(self) -> None:
+        write = metadata.put(f"{LOCK}-user", str(self._held.token))
+        if not self._store.txn([self._held.is_owner], [write]).succeeded:
+            raise LeaseLost("the store has refused the write of a former holder")

@@ -92,6 +92,7 @@ MEANINGS: Final = {
     "duplicate-token": "two holders of a lock got the same fencing token",
     "broken-lease": "two processes held the lock without a fault, before a lease could end",
     "overlapping-holds": "two processes held the lock at once",
+    "too-many-holders": "a semaphore had more holders at once than its limit",
     "token-order": "a later holder of a lock got a lower fencing token",
     "use-after-loss": "a former holder used the lock after its successor",
     "duplicate-event": "a watch delivered a change twice",

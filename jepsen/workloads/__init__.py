@@ -7,7 +7,8 @@ deals with values that a checker cannot read. `workers` has the loop that drives
 - For logs like Kafka's: `queue`, `copy`, `offsets`, `share`, `table` and `admin`.
 - For delay topics: `delay`. For queues without offsets: `total_queue`. For a schema registry:
   `schemas`.
-- For databases: `register`, `registers`, `append`, `bank`, `set`, `counters`, `lock` and `watch`.
+- For databases: `register`, `registers`, `append`, `bank`, `set`, `counters`, `lock`, `semaphore`
+  and `watch`.
 
 Workloads are pure: the operations depend on the seed, and `jepsen.live` or a simulation executes
 them.
@@ -29,6 +30,7 @@ from jepsen.workloads.queue import QueueWorkload, Subscribe, TransactionsWorkloa
 from jepsen.workloads.register import RegisterWorkload
 from jepsen.workloads.registers import LongFork, RwRegister
 from jepsen.workloads.schemas import SchemasWorkload
+from jepsen.workloads.semaphore import SemaphoreWorkload
 from jepsen.workloads.set import SetWorkload
 from jepsen.workloads.share import ShareWorkload
 from jepsen.workloads.table import TableWorkload
@@ -53,6 +55,7 @@ WORKLOADS: Final[dict[str, Callable[[], Workload]]] = PluginTable(
         "bank": BankWorkload,
         "set": SetWorkload,
         "lock": LockWorkload,
+        "semaphore": SemaphoreWorkload,
         "watch": WatchWorkload,
         "rw-register": RwRegister,
         "long-fork": LongFork,

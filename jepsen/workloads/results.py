@@ -198,6 +198,11 @@ RESULTS: Final[Mapping[str, Mapping[str, ResultShape]]] = {
         "use": _TOKEN,
         "release": _TOKEN,
     },
+    "semaphore": {
+        "acquire": ResultShape(None, 12, number, remark="the holder's token"),
+        "use": _TOKEN,
+        "release": _TOKEN,
+    },
     "watch": {
         "change": ResultShape({"0": 7, "3": 7}, {"revision": 12}, fields(revision=whole)),
         "watch": ResultShape(

@@ -107,6 +107,29 @@ class LockClient:
         """Nothing to close."""
 
 
+class SemaphoreClient:
+    """A client for a semaphore with two places, each of which is a key."""
+
+    def __init__(self, memory: Memory) -> None:
+        self._memory = memory
+        self._place, self._token = "", 0
+
+    def invoke(self, f: str, value: Any) -> Any:
+        if f == "acquire":
+            places = {"a": ("", 0), "b": ("", 0)} | self._memory.get(["a", "b"])
+            self._place = place = min(places, key=places.__getitem__)
+            holder, revision = places[place]
+            if holder or not self._memory.put({place: "held"}, {place: revision}):
+                raise Failed("it is full")
+            self._token = self._memory.get([place])[place][1]
+        elif f == "release":
+            self._memory.put({self._place: ""})
+        return self._token
+
+    def close(self) -> None:
+        """Nothing to close."""
+
+
 class Logs:
     """The brokers' records by key."""
 
@@ -201,7 +224,8 @@ def opener(state: State) -> Callable[[str], Client]:
     """Creates clients for all workloads."""
     if isinstance(state, Logs):
         return lambda kind: LogsClient(state)
-    return lambda kind: LockClient(state) if kind == "lock" else CLIENTS[kind](state)
+    clients = {**CLIENTS, "lock": LockClient, "semaphore": SemaphoreClient}
+    return lambda kind: clients[kind](state)
 
 
 class RefusingClient:

@@ -124,7 +124,9 @@ SHAPES = {
     "set": Shape(
         "add", "read", {"element": "read", "value": "read *", "acknowledged element": "add"}
     ),
-    "lock": Shape("acquire", "use", {"token": "acquire|use|release"}),
+    **dict.fromkeys(
+        ("lock", "semaphore"), Shape("acquire", "use", {"token": "acquire|use|release"})
+    ),
     "watch": Shape(
         "change",
         "watch",

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from jepsen.checkers.deliveries import ACCEPT
 from jepsen.checkers.logs import polled
-from jepsen.histories.operation import FAIL, INFO, OK, Op
+from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 from jepsen.histories.subhistories import indexed
 from tests.jepsen.damage.damages import Damage
 
@@ -34,6 +34,19 @@ def _ops(history: Iterable[Op], f: str, outcome: str = OK) -> list[Op]:
 
 def _parts(damage: Damage, *names: str) -> list:
     return [part for part in damage.op.value if part[0] in names]
+
+
+def _is_never_full_again(damage: Damage) -> bool:
+    """Whether no two other holders of a semaphore have used it in turn after this operation."""
+    history, inside = damage.history, set()
+    last_use = {op.value: at for at, op in enumerate(history) if op.type == OK and op.f == "use"}
+    for at, op in enumerate(history):
+        if op.type == OK and op.f == "acquire" and op.value != damage.op.value:
+            inside.add(op.value)
+        is_asking = op.type == INVOKE and op.f == "use"
+        if is_asking and at > damage.ended and sum(last_use.get(x, 0) > at for x in inside) > 1:
+            return False
+    return True
 
 
 def _found_nothing(damage: Damage) -> bool:
@@ -370,7 +383,12 @@ HARMLESS = (
     Harmless("set|append", "drop element of .*", "it was not there yet", _is_concurrent),
     Harmless("set", "reorder element of read|double add", "a set has no order and no repetitions"),
     Harmless("bank", f"{WHOLE} (transfer|read)", "only the total is promised"),
-    Harmless("table|lock", "(advance|delay) (write|acquire)", "it was at this end", _is_outermost),
+    Harmless(
+        "table|lock|semaphore",
+        "(advance|delay) (write|acquire)",
+        "it was at this end",
+        _is_outermost,
+    ),
     Harmless("lock", "(drop|fail) acquire", "the resource only compares tokens"),
     Harmless(
         "lock",
@@ -378,8 +396,10 @@ HARMLESS = (
         "the resource never saw a higher token",
         lambda damage: damage.op.value == max(op.value for op in _ops(damage.history, "use")),
     ),
+    Harmless("semaphore", "(drop|fail) acquire", "there was one holder less"),
+    Harmless("semaphore", "delay use", "a place was free from then on", _is_never_full_again),
     Harmless(
-        "lock",
+        "lock|semaphore",
         ".* token of acquire",
         "it was never used",
         lambda damage: (

@@ -11,7 +11,7 @@ import metadata
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.key_value import CLIENTS
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
-from jepsen.workloads import WORKLOADS
+from jepsen.workloads import WORKLOADS, semaphore
 from jepsen.workloads.workers import ClientWorker, RunContext
 from metadata.store.errors import OutcomeUnknown, StoreError
 from metadata.store.host.store import Store
@@ -155,12 +155,14 @@ class _Client:
     async def _acquire(self, _: None) -> int:
         self._released = trio.Event()
         await self._store.nursery.start(self._hold, self._released)
-        return await self._use(None)
+        return self._own_token()
 
     async def _hold(self, released: trio.Event, task_status: Any) -> None:
         token = 0
         try:
-            async with self._store.lock("lock", ttl=1, wait=0.5) as held:
+            limit = semaphore.LIMIT if self._kind == "semaphore" else 1
+            async with self._store.lock("lock", limit=limit, ttl=1, wait=0.5) as held:
+                self._held = held
                 token = self._token = held.token
                 task_status.started()
                 await released.wait()
@@ -171,10 +173,17 @@ class _Client:
             self._token = 0
 
     async def _use(self, _: None) -> int:
+        if self._kind == "lock":
+            return self._own_token()
+        if not (await self._store.txn([self._held.is_owner], [metadata.put("user", "")])).succeeded:
+            raise Failed("the write was fenced")
+        return self._held.token
+
+    def _own_token(self) -> int:
         if not self._token:
             raise Failed("the lock is lost")
         return self._token
 
     async def _release(self, _: None) -> int:
         self._released.set()
-        return await self._use(None)
+        return self._own_token()

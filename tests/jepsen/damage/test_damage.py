@@ -19,7 +19,9 @@ from tests.kits.soak import first
 
 QUICK = ("txn", "table", "share", "delay", "lock")
 NAMES = first(len(QUICK), dict.fromkeys([*QUICK, *SHAPES]))
-DELIVERING = [name for name in SHAPES if name not in ("bank", "lock", "unique-ids", "long-fork")]
+DELIVERING = [
+    name for name in SHAPES if name not in ("bank", "lock", "semaphore", "unique-ids", "long-fork")
+]
 """The others do not promise that a read has what was written."""
 
 
