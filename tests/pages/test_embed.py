@@ -27,8 +27,28 @@ def test_store(site, desk):
         for machine in (desk, *members):
             machine.run(f"export QUORATE_META_SECRET={SECRET}")
         page.start("python member.py", members)
-        page.follow("python listing.py")
-        desk.run("unset QUORATE_META_SECRET")
+
+
+@pytest.mark.guard
+def test_the_recipes_of_the_store(desk):
+    """The pages begin with the same command, so one store serves them all."""
+    with reading("embed/transactions.md", desk) as page:
+        page.start("meta serve")
+    with reading("embed/watches.md", desk) as page:
+        page.take("meta serve")
+    with reading("embed/locks.md", desk) as page:
+        page.take("meta serve")
+    desk.run("quorate meta del --prefix ''")
+    with reading("embed/namespaces.md", desk) as page:
+        page.take("meta serve")
+    with reading("embed/elections.md", desk) as page:
+        page.take("meta serve")
+        page.start("shards.py")
+
+
+@pytest.mark.guard
+def test_members(desk):
+    with reading("embed/members.md", desk) as page:
         page.start("quorate dev")
 
 

@@ -2,10 +2,12 @@
 
 import queue
 import re
+import runpy
 import signal
 import subprocess
 import sys
-from contextlib import ExitStack
+from collections import Counter
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from urllib.error import URLError
@@ -13,7 +15,7 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from metadata import blocking
+from metadata import LeaseLost, LeaseNotFound, blocking
 from raftlog import free_ports
 from tests.kits.live.example import EXAMPLES, PATIENCE_S, Example, ended
 from tests.kits.live.waiting import wait_for
@@ -198,6 +200,49 @@ def test_discovery_outlasts_a_killed_a_frozen_and_a_full_member(tmp_path: Path) 
         if (leader := client.leader("primary")).value == b"api":
             client.delete(leader.key)
         until("up: api:1 killed", "other")
+
+
+@pytest.mark.live
+def test_shards_are_shared_evenly(member, tmp_path):
+    def shares():
+        found = [store.leader(f"indexer/shards/{shard}") for shard in range(12)]
+        return Counter(each and each.value.decode() for each in found)
+
+    workers = {}
+    with blocking.connect(member) as store, ended(workers):
+        for name in "abc":
+            workers[name] = Example("shards.py", tmp_path, member, name)
+        wait_for(lambda: shares() == dict.fromkeys("abc", 4), WHOLE_S, "three shares")
+
+        workers.pop("a").kill()
+        for each in store.leases():  # The survivors have to start again too.
+            with suppress(LeaseNotFound):
+                store.revoke(each.id)
+        wait_for(lambda: shares() == dict.fromkeys("bc", 6), WHOLE_S, "two shares")
+
+
+def test_a_reader_sees_all_old_keys_or_all_new_ones(member):
+    example = runpy.run_path(str(EXAMPLES / "replace_keys.py"))
+    old, new = ({b"%b%d" % (name, n): name for n in range(300)} for name in (b"old", b"new"))
+
+    def replace(values, lost_at=None):
+        def txn(*arguments):
+            seen.append(example["read"](store))
+            if len(seen) == lost_at:
+                store.delete(store.leader("writer").key)
+            return store.txn(*arguments)
+
+        seen, writer = [], store.namespace("")
+        writer.txn = txn
+        example["replace"](writer, {key.decode(): value for key, value in values.items()})
+        return seen
+
+    with blocking.connect(member) as store:
+        assert replace(old) == [{}] * 4
+        with pytest.raises(LeaseLost):
+            replace({b"lost%d" % n: b"" for n in range(300)}, lost_at=4)
+        assert replace(new) == [old] * 4
+        assert (example["read"](store), store.count()) == (new, 301)
 
 
 def test_they_are_short() -> None:
