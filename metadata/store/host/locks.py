@@ -9,7 +9,7 @@ others can delete it.
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from math import inf
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 import trio
 
@@ -27,6 +27,10 @@ from metadata.store.values import Key, TxnResult, as_bytes
 from raftlog.logs import get_logger
 
 log = get_logger()
+
+WATCH_AFTER_S: Final = 0.01
+"""A holder begins to watch its key after this time, which spares a brief hold three requests. The
+watch starts at the revision of the acquisition, so it misses no deletion."""
 
 
 class Transactions(Protocol):
@@ -170,6 +174,7 @@ async def _watch_key(
     store: LockStore, held: Held, revision: int | None, watching: trio.CancelScope
 ) -> None:
     with watching:
+        await trio.sleep(WATCH_AFTER_S)
         while revision is not None:
             try:
                 if store._has_space_for_watch():
