@@ -139,7 +139,7 @@ class NotTried:
         if self.of_sequences:
             yield self.of_sequences
         workload = self._workload
-        if workload.client == "lock":
+        if workload.client in ("lock", "semaphore"):
             if not self._has_held_through_fault:
                 yield NO_LONG_HOLD
         elif isinstance(workload, TotalQueue):
