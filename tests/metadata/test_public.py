@@ -49,3 +49,12 @@ def test_a_client_loads_neither_the_engine_nor_the_write_ahead_log() -> None:
         f"print([name for name in {heavy} if name in sys.modules])"
     )
     assert subprocess.check_output([sys.executable, "-c", code], text=True).strip() == "[]"
+
+
+def test_a_blocking_client_loads_no_library_that_it_does_not_use() -> None:
+    heavy = ["asyncio", "crc32c", "rich", "structlog"]
+    code = (
+        "import sys; from quorate.store import blocking; "
+        f"print([name for name in {heavy} if name in sys.modules])"
+    )
+    assert subprocess.check_output([sys.executable, "-c", code], text=True).strip() == "[]"
