@@ -26,11 +26,12 @@ from metadata.store.errors import Closed, LeaseLost, StoreError
 from metadata.store.host import client, namespaces, on_failure
 from metadata.store.host import store as on_trio
 from metadata.store.host.blocks import async_block, async_holding_block
+from metadata.store.host.event_reader import EventReader
 from metadata.store.host.futures import SignalSafeFuture
 from metadata.store.host.locks import Leadership
 from metadata.store.host.options import ConnectOptions, OpenOptions, WatchOptions
 from metadata.store.host.statements import Statement
-from metadata.store.host.threads import EventReader, HeldBlock, Opener, StoreThread
+from metadata.store.host.threads import HeldBlock, Opener, StoreThread
 from metadata.store.values import Event, Key
 
 CANCEL_AGAIN_S: Final = 1.0

@@ -21,7 +21,8 @@ import trio
 import metadata
 from jepsen.clients.client import Failed
 from metadata.store.errors import StoreError
-from metadata.store.host.threads import StoreThread, ThreadWork
+from metadata.store.host.futures import ThreadWork
+from metadata.store.host.threads import StoreThread
 from raftlog import launcher
 
 EMBEDDABLE: Final = ("trio", "asyncio", "threads")

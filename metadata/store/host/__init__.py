@@ -17,6 +17,8 @@
 - `snapshot_files` saves files, `snapshots` restores them, and `copying` copies into a running
   store. `salvage` advises on a directory that an interrupted write has damaged.
 - `threads` runs a store for programs without trio, and `options` has the types of their options.
+  `direct_calls` runs their gets and puts without a task, and `event_reader` their watches.
+  `blocking_methods` and `blocking_held` are the parts of `metadata.blocking`.
   `signals` lets such a program exit while its store is still opening. `futures`, `locking` and
   `statements` keep a signal handler's exception from leaving a lock held.
 - `calls` makes callbacks awaitable, and `background` runs tasks beside a `with` block.

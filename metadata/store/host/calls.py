@@ -3,6 +3,7 @@
 To be cheap, a call wakes its task only once, and creates no cancel scope.
 """
 
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from trio.lowlevel import Abort, Task, checkpoint, current_task, reschedule, wait_task_rescheduled
@@ -15,13 +16,15 @@ from raftlog.seams import Reactor
 class AwaitedCall:
     """A callback that stores its result, and resumes the task that waits for it."""
 
-    __slots__ = ("ended", "error", "task", "told", "value")
+    __slots__ = ("ended", "error", "on_resume", "task", "told", "value")
 
     def __init__(self) -> None:
         self.told = False
         self.value: Any = None
         self.error: Exception | None = None
         self.task: Task | None = None
+        self.on_resume: Callable[[], None] | None = None
+        """Continues a caller that has no task: see `direct_calls`."""
         self.ended = False
         """True once the caller has stopped waiting."""
 
@@ -34,6 +37,9 @@ class AwaitedCall:
         task, self.task = self.task, None
         if task is not None:
             reschedule(task)
+        elif (on_resume := self.on_resume) is not None:
+            self.on_resume = None
+            on_resume()
 
     def abort(self, raise_cancel: object) -> Abort:
         """Let trio cancel the waiting task."""
@@ -54,12 +60,21 @@ class AwaitedCalls:
         """Once the store is closed, all further calls raise this error."""
         self.outage = ""
         """Why calls fail for now; empty while the member runs."""
+        self.pause: Callable[[AwaitedCall | None], Awaitable[None]] | None = None
+        """While a caller without a task runs, this suspends it until a call is resumed. With None,
+        it goes on in a task."""
+
+    async def in_task(self) -> None:
+        """Return once the caller runs in a trio task."""
+        if self.pause is not None:
+            await self.pause(None)
 
     async def wait(self, call: AwaitedCall) -> bool:
         """Wait for a call, and return True if it was answered, or False if it timed out. If the
         answer is an error, raise it."""
         if call.told:
-            await checkpoint()
+            if self.pause is None:
+                await checkpoint()
             if call.error is not None:
                 raise call.error
             return True
@@ -69,8 +84,11 @@ class AwaitedCalls:
         try:
             if not self._has_timer:
                 self._expire_at(due_us)
-            call.task = current_task()
-            await wait_task_rescheduled(call.abort)
+            if self.pause is None:
+                call.task = current_task()
+                await wait_task_rescheduled(call.abort)
+            else:
+                await self.pause(call)
         finally:
             call.task = None  # A signal handler may have raised before the task fell asleep.
             call.ended = True
@@ -87,10 +105,13 @@ class AwaitedCalls:
     def _expire(self) -> None:
         self._has_timer = False
         now_us = self._reactor.now_us()
+        late: list[AwaitedCall] = []
         for call, due_us in self._open.items():
             if due_us > now_us:
                 self._expire_at(due_us)
-                return
+                break
+            late.append(call)
+        for call in late:  # A caller without a task runs at once, and changes `_open`.
             call.resume()
 
     def check_open(self) -> None:
@@ -106,7 +127,7 @@ class AwaitedCalls:
         They get no error here, because only the caller can find out whether its write was sent.
         """
         self.outage = reason
-        for call in self._open:
+        for call in list(self._open):
             call.resume()
 
     def resume(self, reactor: Reactor) -> None:

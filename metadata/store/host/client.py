@@ -433,6 +433,7 @@ class RemoteStore(Store):
         """Fetch the parts of a large result, and return it whole. Each part has its own timeout."""
         if type(result) is not dict:
             return result
+        await self._calls.in_task()
         assembly, last = Assembly(), False
         with self._downloading():
             while not last:
@@ -445,6 +446,9 @@ class RemoteStore(Store):
     def _submit(self, operation: Operation, call: AwaitedCall) -> None:
         refuse_invalid(operation)
         self._session.write(operation, call, None)
+
+    def _run_pass(self, handle: Callable[[memoryview], Any]) -> None:
+        self._reactor.run_pass(handle, memoryview(b""))
 
     def _give_up(self, call: AwaitedCall) -> bool:
         return self._session.give_up(call)

@@ -66,6 +66,19 @@ class SignalSafeFuture[T]:
         return result
 
 
+class ThreadWork[T](SignalSafeFuture[T]):
+    """The result of a call in the store's thread. `StoreThread.abandon` cancels the call."""
+
+    is_abandoned = False
+    on_cancel: Callable[[], object] | None = None
+    """Set by the store's thread while the call runs."""
+
+    def cancel(self) -> None:
+        """In the store's thread: stop the call, if it runs."""
+        if self.on_cancel is not None:
+            self.on_cancel()
+
+
 def wait_for_item(wakeups: SimpleQueue[Any], timeout: float | None) -> bool:
     """Take an item, and return whether one came within `timeout` seconds. Unlike the wait for a
     `threading.Event`, this holds no lock that the waking thread needs."""

@@ -55,8 +55,6 @@ def _as_bound(address: str | int, url: str) -> str:
 class LocalStore(Store):
     """A store whose member runs in this process, from `quorate.store.open`."""
 
-    _has_member = True
-
     def __init__(
         self,
         member: StoreMember,
@@ -161,7 +159,8 @@ class LocalStore(Store):
     async def _checkpoint(self) -> None:
         """Yield to trio, and raise if the store is closed. Call this before answering from the
         member's own state, which is stale once the store is closed."""
-        await trio.lowlevel.checkpoint()
+        if self._calls.pause is None:
+            await trio.lowlevel.checkpoint()
         self._calls.check_open()
 
     @trio.lowlevel.enable_ki_protection
@@ -183,6 +182,13 @@ class LocalStore(Store):
     def _submit(self, operation: Operation, call: AwaitedCall) -> None:
         with self._changes:
             self.member.write(operation, call)
+
+    def _run_pass(self, handle: Callable[[memoryview], Any]) -> None:
+        mesh = None if self._host is None else self._host.mesh
+        if mesh is None or self._member_tasks.cancel_scope.cancel_called:
+            handle(memoryview(b""))  # The callbacks of a member that has stopped must not run.
+        else:
+            mesh.run_pass(handle, memoryview(b""))
 
     def _give_up(self, call: AwaitedCall) -> bool:
         with self._changes:

@@ -64,9 +64,6 @@ class Store(Namespace, AuthMethods):
     raise LoginRequired, LoginFailed and PermissionDenied.
     """
 
-    _has_member = False
-    """Whether a member runs in this process."""
-
     # --- the store as a whole
 
     async def compact(self, revision: int) -> None:
@@ -253,6 +250,10 @@ class Store(Namespace, AuthMethods):
     def _submit(self, operation: Operation, call: AwaitedCall) -> None:
         """Apply a write exactly once, and answer `call` with the revision and the result. Raises
         Refused if the write is invalid."""
+
+    @abstractmethod
+    def _run_pass(self, handle: Callable[[memoryview], Any]) -> None:
+        """Call `handle` like the input of a socket, so that its requests are sent at once."""
 
     @abstractmethod
     def _give_up(self, call: AwaitedCall) -> bool:

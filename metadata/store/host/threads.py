@@ -7,14 +7,15 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
 from copy import copy
+from functools import partial
 from typing import Any, Concatenate, Final
 
 import trio
 
 from metadata.store.errors import Closed
+from metadata.store.host import direct_calls
 from metadata.store.host.background import closed_by
-from metadata.store.host.events import Events
-from metadata.store.host.futures import SignalSafeFuture
+from metadata.store.host.futures import SignalSafeFuture, ThreadWork
 from metadata.store.host.green_threads import refuse_green_threads
 from metadata.store.host.locking import call_soon
 from metadata.store.host.namespaces import Namespace
@@ -22,25 +23,16 @@ from metadata.store.host.releases import outer_caller
 from metadata.store.host.signals import on_termination
 from metadata.store.host.statements import Statement
 from metadata.store.host.store import Store
-from metadata.store.values import Event
 from raftlog.host import poller
 
 Opener = Callable[[], AbstractAsyncContextManager[Store]]
 LEAVE_S: Final = 1.0
 """A holder that has lost its lease gets this long to leave its `with` block before the lease is
 revoked."""
+CLOSED_MEANWHILE: Final = "the store or its block was closed during this call"
 SWEEP_S: Final = 0.25
 """How often the store's thread looks for held blocks whose `with` statement has ended. It is well
 below the shortest lease."""
-
-
-class ThreadWork[T](SignalSafeFuture[T]):
-    """The result of a task in the store's thread. `StoreThread.abandon` cancels the task."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.scope = trio.CancelScope()
-        self.is_abandoned = False
 
 
 class StoreThread:
@@ -60,6 +52,7 @@ class StoreThread:
         stopped first."""
         self.ended: SignalSafeFuture[None] = SignalSafeFuture()
         self.store: Store
+        self._direct: direct_calls.DirectCalls
         self._token: trio.lowlevel.TrioToken | None = None
         self._scope: trio.CancelScope
         """`stop` cancels this trio scope to end the store's thread. At first the scope covers the
@@ -98,8 +91,10 @@ class StoreThread:
                 return
             async with self._opener() as self.store, trio.open_nursery() as self._nursery:
                 self._scope = self._nursery.cancel_scope
-                if self.store._has_member:
-                    poller.current().wait_directly()
+                poller.current().wait_directly()
+                closed = partial(self.closed, CLOSED_MEANWHILE)
+                self._direct = direct_calls.DirectCalls(self.store, self._start_task, closed)
+                self._nursery.start_soon(self._direct.serve)
                 await trio.lowlevel.checkpoint_if_cancelled()
                 self.opened.set_result(None)
                 await trio.sleep_forever()
@@ -175,60 +170,69 @@ class StoreThread:
     ) -> ThreadWork[T]:
         """Call a method of the store, or of a namespace of it, in the store's thread. It is looked
         up by name, so a subclass's override is used."""
-        own: Callable[P, Awaitable[T]] = getattr(target, method.__name__)
-        return self.start(lambda: own(*arguments, **options))
+        work = partial(getattr(target, method.__name__), *arguments, **options)
+        if method.__name__ in direct_calls.METHODS:
+            self.check_usable()
+            future: ThreadWork[T] = ThreadWork()
+            if self._direct.add(work, future):
+                return future
+        return self.start(work)
 
-    def start[T](
-        self, work: Callable[[], Awaitable[T]], nursery: trio.Nursery | None = None
-    ) -> ThreadWork[T]:
-        """Run `work` in the store's event loop, and return its future.
-
-        The work is cancelled when `nursery` or the store is closed. Then the future raises Closed,
-        and so does this call if the store is closed already.
-        """
+    def check_usable(self) -> None:
+        """Raise Closed if the store has failed, or belongs to another process."""
         if self.forked:
             raise Closed("this process was forked from the one that opened the store: open it here")
         if self.failure is not None:  # A call from `on_failure` would wait for its own thread.
             raise self.closed("the store has ended")
+
+    def start[T](self, work: Callable[[], Awaitable[T]]) -> ThreadWork[T]:
+        """Run `work` as a task of the store's event loop, and return its future.
+
+        The work is cancelled when the store is closed. Then the future raises Closed, and so does
+        this call if the store is closed already.
+        """
+        self.check_usable()
         future: ThreadWork[T] = ThreadWork()
-        caller = _task_or_thread()
-
-        async def run() -> None:
-            try:
-                outer_caller.set(caller)
-                if not future.is_abandoned:
-                    with future.scope:
-                        future.set_result(await work())
-                        return
-                raise Closed("this call was cancelled")
-            except Exception as error:
-                has_result = future.done()
-                future.set_exception(error)  # This also wakes a caller that has a result.
-                if has_result:  # No caller gets this error, so it must not end here.
-                    raise
-            except BaseException:  # cancelled, perhaps as a group
-                text = "the store or its block was closed during this call"
-                future.set_exception(self.closed(text))
-                raise
-
-        def begin() -> None:
-            try:
-                (nursery or self._nursery).start_soon(run)
-            except RuntimeError:  # that nursery is closed
-                future.set_exception(self.closed("the store or its block was closed"))
-            except MemoryError as error:
-                future.set_exception(error)
-
-        if not self.soon(begin):
+        if not self.soon(partial(self._start_task, work, future, _task_or_thread())):
             raise self.closed("the store was closed")
         return future
+
+    def _start_task(
+        self, work: Callable[[], Awaitable[Any]], future: ThreadWork[Any], caller: object = None
+    ) -> None:
+        try:
+            self._nursery.start_soon(self._run_task, work, future, caller)
+        except RuntimeError:  # The nursery is closed.
+            future.set_exception(self.closed("the store was closed"))
+        except MemoryError as error:
+            future.set_exception(error)
+
+    async def _run_task(
+        self, work: Callable[[], Awaitable[Any]], future: ThreadWork[Any], caller: object
+    ) -> None:
+        try:
+            outer_caller.set(caller)
+            if not future.is_abandoned:
+                with trio.CancelScope() as scope:
+                    future.on_cancel = scope.cancel
+                    future.set_result(await work())
+                    return
+            raise Closed("this call was cancelled")
+        except Exception as error:
+            has_result = future.done()
+            future.set_exception(error)  # This also wakes a caller that has a result.
+            if has_result:  # No caller gets this error, so it must not end here.
+                raise
+        except BaseException:  # cancelled, perhaps as a group
+            future.set_exception(self.closed(CLOSED_MEANWHILE))
+            raise
 
     def abandon(self, work: ThreadWork[Any]) -> None:
         """Cancel a call for which its caller no longer waits. As on trio, a write that was not sent
         yet never will be."""
         if not work.done():
             work.is_abandoned = True
-            self.soon(work.scope.cancel)
+            self.soon(work.cancel)
 
     @property
     def is_ending(self) -> bool:
@@ -279,6 +283,7 @@ class HeldBlock:
         block: AbstractAsyncContextManager[Any],
         on_lost: Callable[[], object],
         statement: Statement | None = None,
+        beside: Callable[[Any], Awaitable[None]] | None = None,
     ) -> None:
         """Start a task in the store's thread that enters the context manager `block`, such as a
         lock. `on_lost` is called in that thread if the context ends before `leave` is called, for
@@ -286,6 +291,8 @@ class HeldBlock:
 
         The block is also left once the program's `statement` has ended, because the exception of a
         signal handler may keep the program's thread from calling `leave`.
+
+        `beside` gets the block's value, and runs as a second task until the block is left.
         """
         self.entered: SignalSafeFuture[Any] = SignalSafeFuture()
         self._statement = statement
@@ -293,19 +300,19 @@ class HeldBlock:
         self._block = block
         self._on_lost = on_lost
         self._scope = trio.CancelScope()
-        self.nursery: trio.Nursery
-        """For tasks that are cancelled when the held block exits. It exists once `entered` is
-        done."""
+        self._beside = beside
         self._left = trio.Event()
-        self._ended: SignalSafeFuture[None] = thread.start(self._hold)
-        self._ended.add_done_callback(self._not_entered)
+        self.ended: SignalSafeFuture[None] = thread.start(self._hold)
+        self.ended.add_done_callback(self._not_entered)
 
     async def _hold(self) -> None:
         try:
             watching = nullcontext() if self._statement is None else self._thread.watching(self)
             with self._scope, watching:
-                async with self._block as held, trio.open_nursery() as self.nursery:
-                    self._scope = self.nursery.cancel_scope
+                async with self._block as held, trio.open_nursery() as nursery:
+                    self._scope = nursery.cancel_scope
+                    if self._beside is not None:
+                        nursery.start_soon(self._beside, held)
                     self.entered.set_result(held)
                     await self._until_left()
         except Exception as error:
@@ -339,10 +346,10 @@ class HeldBlock:
         block's exception, if any."""
         # After a fork, the block goes on in the parent. The store's thread cannot wait for itself.
         if self._thread.forked or self._thread.is_current:
-            self._ended = SignalSafeFuture()
-            self._ended.set_result(None)
+            self.ended = SignalSafeFuture()
+            self.ended.set_result(None)
         self._thread.soon(self._end)
-        return self._ended
+        return self.ended
 
     def end_if_abandoned(self) -> None:
         """In the store's thread: leave the block if the program's `with` statement has ended."""
@@ -352,28 +359,3 @@ class HeldBlock:
     def _end(self) -> None:
         self._left.set()
         self._scope.cancel()
-
-
-class EventReader:
-    """Lets other threads read the events of a watch."""
-
-    def __init__(self, thread: StoreThread, watch: AbstractAsyncContextManager[Events]) -> None:
-        self._thread = thread
-        self.holding = HeldBlock(thread, watch, lambda: None)
-        self._asked: ThreadWork[Event] | None = None
-
-    @property
-    def revision(self) -> int:
-        return int(self.holding.entered.result().revision)
-
-    def ask(self) -> ThreadWork[Event]:
-        """Return a future for the watch's next event. Repeated calls return the same future until
-        the caller confirms the event with `taken`, so a caller that times out loses no event."""
-        if self._asked is None:
-            events = self.holding.entered.result()
-            self._asked = self._thread.start(events.__anext__, self.holding.nursery)
-        return self._asked
-
-    def taken(self) -> None:
-        """Confirm that the caller has received the event."""
-        self._asked = None

@@ -13,6 +13,7 @@ import metadata.aio
 import metadata.blocking
 from metadata.store.errors import Closed, Unavailable
 from metadata.store.host.client import connect
+from metadata.store.host.event_reader import AHEAD_MAX
 
 
 async def test_an_event_comes_to_who_asks_again(member: str) -> None:
@@ -109,3 +110,17 @@ def test_who_is_interrupted_while_waiting_for_a_lock_does_not_get_it(member: str
                 pass
         assert store.leader("cron") is None
     signal.signal(signal.SIGALRM, before)
+
+
+def test_events_that_were_read_ahead_do_not_count_as_processed(member: str) -> None:
+    with metadata.blocking.connect(member, timeout=60) as store:
+        with store.watch("a", timeout=60) as events:
+            revisions = [store.put("a", "") for _ in range(2 * AHEAD_MAX + 3)]
+            for revision in revisions[:-2]:
+                assert next(events).revision == revision
+                store.get("a")
+                assert events.revision == revision - 1
+                assert len(events._following._coming) <= AHEAD_MAX + 1
+        with pytest.raises(Closed):
+            next(events)
+        assert events.revision < revisions[-2]
