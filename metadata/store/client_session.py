@@ -76,6 +76,11 @@ class StoreSession:
         """The number of writes that their callers gave up while they were queued."""
 
     @property
+    def is_open(self) -> bool:
+        """Return whether a write need not wait for a session to be opened."""
+        return self._id != 0
+
+    @property
     def queued(self) -> int:
         """Return the number of writes that wait to be sent."""
         return len(self._queued) + len(self._refused_before)

@@ -450,6 +450,15 @@ class RemoteStore(Store):
     def _run_pass(self, handle: Callable[[memoryview], Any]) -> None:
         self._reactor.run_pass(handle, memoryview(b""))
 
+    def _submit_with_next(self, operation: Operation, call: AwaitedCall) -> None:
+        # A member would propose the first frame before the second has arrived. If no write follows,
+        # the check of the connection sends the frame.
+        try:
+            self._connections.holds_back = self._session.is_open
+            self._submit(operation, call)
+        finally:
+            self._connections.holds_back = False
+
     def _give_up(self, call: AwaitedCall) -> bool:
         return self._session.give_up(call)
 

@@ -160,6 +160,9 @@ class StoreConnections:
         can still answer."""
         self._streams: dict[int, Stream] = {}
         self._last = 0
+        self.holds_back = False
+        """While this is set, frames are kept, and go out with their connection's next frame."""
+        self._held_back: dict[int, list[Buffer]] = {}
         self.rpc: Rpc
         """Handles the frames of all connections. The owner must assign it before the first one
         opens."""
@@ -173,7 +176,11 @@ class StoreConnections:
         if stream is None:
             self.rpc.disconnected(number)
             return
-        stream.write([PREFIX.pack(sum(map(len, buffers))), *buffers])
+        frames = [*self._held_back.pop(number, ()), PREFIX.pack(sum(map(len, buffers))), *buffers]
+        if self.holds_back:
+            self._held_back[number] = frames
+            return
+        stream.write(frames)
         share = ALL_PENDING_BYTES_MAX // len(self._streams)
         if stream.pending_bytes > share and self._pending_bytes() > ALL_PENDING_BYTES_MAX:
             log.warning("a connection reads its responses too slowly", bytes=stream.pending_bytes)
@@ -202,6 +209,7 @@ class StoreConnections:
             await stream.run(partial(self._run_pass, frames.consume))
         finally:
             del self._streams[number]
+            self._held_back.pop(number, None)
             self.rpc.disconnected(number)
         return number
 

@@ -45,7 +45,7 @@ class GrantingStore(LeaseStore, Protocol):
 
     @property
     def _failed_grants(self) -> set[int]: ...
-    def _submit(self, operation: Operation, call: AwaitedCall) -> None: ...
+    def _submit_with_next(self, operation: Operation, call: AwaitedCall) -> None: ...
     def _give_up(self, call: AwaitedCall) -> bool: ...
 
 
@@ -82,7 +82,7 @@ async def _grant_with_key(store: GrantingStore, lease: Lease, wanted: Contender)
     read = Range(keys.key, keys.end, min(wanted.limit, READ_KEYS_MAX), keys_only=True)
     granted = AwaitedCall()
     store._calls.check_open()
-    store._submit(Grant(lease.id, lease.ttl), granted)
+    store._submit_with_next(Grant(lease.id, lease.ttl), granted)
     try:
         created, (_, (_, (rows, more, _))) = await store._write(Txn((), (put, read)))
     except BaseException as error:

@@ -251,6 +251,11 @@ class Store(Namespace, AuthMethods):
         """Apply a write exactly once, and answer `call` with the revision and the result. Raises
         Refused if the write is invalid."""
 
+    def _submit_with_next(self, operation: Operation, call: AwaitedCall) -> None:
+        """Like `_submit`, for a write that is to share a log entry with one that follows at
+        once."""
+        self._submit(operation, call)
+
     @abstractmethod
     def _run_pass(self, handle: Callable[[memoryview], Any]) -> None:
         """Call `handle` like the input of a socket, so that its requests are sent at once."""

@@ -40,6 +40,16 @@ def test_so_do_threads(member: str) -> None:
             pytest.fail("two hold it")
 
 
+async def test_a_client_sends_a_grant_and_its_key_in_one_packet(member: str) -> None:
+    async with connect(member) as store:
+        await store.put("opens the session", "")
+        (stream,) = store._connections._streams.values()
+        packets, write = [], stream.write
+        stream.write = lambda buffers: (packets.append(b"".join(buffers)), write(buffers))
+        async with store.lock("cron", ttl=600):
+            assert [count for each in packets if (count := each.count(b"write"))] == [2]
+
+
 def test_a_thread_that_goes_on_before_the_stores_knows_that_it_lost_a_lock(member: str) -> None:
     """As after SIGCONT: any thread may be the first to run."""
     go_on = threading.Event()
