@@ -2,9 +2,7 @@
 
 import json
 import os
-import re
 import shutil
-import subprocess
 from base64 import b64decode
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
@@ -15,6 +13,7 @@ from typing import Any
 import pytest
 
 from raftlog import free_ports
+from tests.kits.live.server_process import server_process
 from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 120.0
@@ -121,31 +120,26 @@ def chromium(profile: Path) -> Iterator[Browser]:
     if not (shutil.which("chromium") and shutil.which("chromedriver")):
         pytest.skip(SKIPPED)
     # With port 0, it would choose one for IPv6, and exit if that is taken for IPv4.
-    words = ["chromedriver", f"--port={free_ports.pick(1)[0]}"]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as driver:
+    (port,) = free_ports.pick(1)
 
-        def send(path: str, body: Any = None, method: str = "POST") -> Any:
-            with closing(HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)) as connection:
-                connection.request(method, f"/session{path}", json.dumps(body or {}))
-                with connection.getresponse() as response:
-                    status, value = response.status, json.load(response)["value"]
-            if status != 200:
-                raise DriverError(value["message"])
-            return value
+    def send(path: str, body: Any = None, method: str = "POST") -> Any:
+        with closing(HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)) as connection:
+            connection.request(method, f"/session{path}", json.dumps(body or {}))
+            with connection.getresponse() as response:
+                status, value = response.status, json.load(response)["value"]
+        if status != 200:
+            raise DriverError(value["message"])
+        return value
 
+    flags = [*FLAGS, f"--user-data-dir={profile}"]
+    flags += ["--no-sandbox"] if os.geteuid() == 0 else []
+    options = {
+        "goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags},
+        "goog:loggingPrefs": {"browser": "SEVERE"},
+    }
+    with server_process(["chromedriver", f"--port={port}"], "successfully on port", PATIENCE_S):
+        session = send("", {"capabilities": {"alwaysMatch": options}})["sessionId"]
         try:
-            said = (re.search(r"successfully on port (\d+)", line) for line in driver.stdout)
-            port = int(next(filter(None, said))[1])
-            flags = [*FLAGS, f"--user-data-dir={profile}"]
-            flags += ["--no-sandbox"] if os.geteuid() == 0 else []
-            options = {
-                "goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags},
-                "goog:loggingPrefs": {"browser": "SEVERE"},
-            }
-            session = send("", {"capabilities": {"alwaysMatch": options}})["sessionId"]
-            try:
-                yield Browser(lambda path, body: send(f"/{session}{path}", body))
-            finally:
-                send(f"/{session}", method="DELETE")
+            yield Browser(lambda path, body: send(f"/{session}{path}", body))
         finally:
-            driver.terminate()
+            send(f"/{session}", method="DELETE")

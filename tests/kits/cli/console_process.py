@@ -1,7 +1,6 @@
 """`quorate console` as a process."""
 
 import json
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -9,6 +8,7 @@ from urllib.error import HTTPError
 from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 from raftlog import launcher
+from tests.kits.live.server_process import server_process
 
 PATIENCE_S = 60.0
 
@@ -17,11 +17,8 @@ PATIENCE_S = 60.0
 def serving(*options: str) -> Iterator[str]:
     """Its address. It has to end in order."""
     words = launcher.quorate("console", "--listen", "0", "--output", "json", *options)
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            yield json.loads(process.stdout.readline())["console"]
-        finally:
-            process.terminate()
+    with server_process(words, r".+\n", PATIENCE_S) as (process, line):
+        yield json.loads(line)["console"]
     assert process.returncode == 0
 
 

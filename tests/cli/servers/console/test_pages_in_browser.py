@@ -1,7 +1,7 @@
 """Topics, records and groups in a real browser, against three real brokers."""
 
 import json
-import subprocess
+import re
 import sys
 from contextlib import contextmanager
 from urllib.request import urlopen
@@ -16,8 +16,9 @@ from partitions.protocol.records import Codec, Record, build_batch
 from raftlog import free_ports
 from tests.cli.servers.console.dev_cluster import OPEN, client
 from tests.cli.servers.console.subjects import MARKUP, begin_transaction, busy_queue, join, write
-from tests.kits.browser import ENTER, TAB
+from tests.kits.browser import ENTER, PATIENCE_S, TAB
 from tests.kits.live.sasl_broker import sasl_broker
+from tests.kits.live.server_process import server_process
 
 __all__ = ["client"]
 
@@ -209,9 +210,5 @@ def test_the_brokers_store_is_found_and_asks_for_its_secret(browser, tmp_path):
 @contextmanager
 def console_for(bootstrap, listen):
     words = [sys.executable, "-m", "cli.main", "console", "-b", bootstrap, "--listen", listen]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            assert listen in process.stdout.readline()
-            yield f"http://{listen}"
-        finally:
-            process.terminate()
+    with server_process(words, re.escape(listen), PATIENCE_S):
+        yield f"http://{listen}"
