@@ -37,6 +37,8 @@ def test_a_quota_is_for_whom_it_seems_to_be_and_a_stored_one_keeps_its_name(site
     assert rows(site, listing, "user", "text") == ["User:alice 1B/s", "alice 2B/s"]
     for name in ("User:alice", "alice"):
         assert rows(site, f"quota delete --user User:alice {limit}", "user") == [name]
+    assert rows(site, f"quota set --user 'User:Doe, Jo' {limit}=2", "user") == ["Doe, Jo"]
+    assert rows(site, f"quota delete --user 'Doe, Jo' {limit}", "user") == ["Doe, Jo"]
     assert rows(site, "quota list") == []
 
 

@@ -91,7 +91,12 @@ def shown(name: str, value: float) -> str:
 def typed_owner(typed: QuotaOwner, default: str) -> QuotaOwner:
     """Return the owner whom a person means, or raise Invalid if a quota for it would limit nobody.
     `default` says how to ask for a default quota, with `{}` for the entity type."""
-    from partitions.clients.tools.security.typed_acls import EVERYBODY, typed_principal, typed_user
+    from partitions.clients.tools.security.typed_acls import (
+        EVERYBODY,
+        require_one_name,
+        typed_principal,
+        typed_user,
+    )
 
     for kind, name in zip(KINDS.values(), typed, strict=True):
         if not name:
@@ -103,6 +108,7 @@ def typed_owner(typed: QuotaOwner, default: str) -> QuotaOwner:
                 f"quotas have no wildcard: {default.format(kind)} limits all that have no quota of "
                 "their own"
             )
+    require_one_name(typed.user or "", "a quota")
     return typed._replace(user=typed.user and typed_user(typed.user))
 
 

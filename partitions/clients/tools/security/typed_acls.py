@@ -48,7 +48,7 @@ def typed_acl(
     if resource is AclResourceType.CLUSTER:
         name, pattern = CLUSTER_NAME, PatternType.LITERAL
     name = _resource_name(resource, name, pattern)
-    _require_one_name(principal)
+    require_one_name(principal, "an ACL")
     acl = Acl(
         resource, name, pattern, typed_principal(principal), host.strip(), operation, permission
     )
@@ -115,14 +115,15 @@ def typed_name(text: str, of: str) -> str:
     return name
 
 
-def _require_one_name(principal: str) -> None:
-    """Refuse a list of names. A name with a comma needs its type, unless it is a certificate's."""
+def require_one_name(principal: str, what: str) -> None:
+    """Refuse a list of names, each of which would need `what`. A name with a comma needs its type,
+    unless it is a certificate's."""
     first, *others = [each.strip().casefold() for each in principal.split(",")]
     types = (USER_PREFIX.casefold(), GROUP_PREFIX.casefold())
     is_one = first.startswith(types) or "=" in first
     if others and (not is_one or any(each.startswith(types) for each in others)):
         raise Invalid(
-            f"{principal[:80]!r} looks like several names, and each needs an ACL of its own. If "
+            f"{principal[:80]!r} looks like several names, and each needs {what} of its own. If "
             f"the comma is part of one name, put {USER_PREFIX} before that"
         )
 
@@ -143,6 +144,6 @@ def _resource_name(resource: AclResourceType, text: str, pattern: PatternType) -
     elif name.endswith(WILDCARD) and not is_prefix:
         raise Invalid(
             f"{WILDCARD} is no wildcard in {name[:80]!r}: give {name.rstrip(WILDCARD)[:80]!r} as a "
-            f"prefix, or {name[:80]!r} if the name really has the {WILDCARD}"
+            f"prefix. If the name really has the {WILDCARD}, give the whole name as a prefix"
         )
     return name

@@ -232,6 +232,8 @@ def test_forms_for_access_say_what_they_have_not_done(scene, browser):
     browser.open(f"{scene.url}/quotas")
     fill(browser, ".heading .primary", user="*", limit="1MB/s")
     refusal(browser, "no wildcard")
+    fill(browser, ".heading .primary", user="carol, alice", limit="1MB/s")
+    refusal(browser, "several names")
     for outcome in ("is now 1MB/s", "already was 1MB/s"):
         fill(browser, ".heading .primary", user="User:dave", limit="1MB/s")
         browser.wait_for(outcome, "#toast")
