@@ -203,7 +203,8 @@ def test_discovery_outlasts_a_killed_a_frozen_and_a_full_member(tmp_path: Path) 
 
 
 @pytest.mark.live
-def test_shards_are_shared_evenly(member, tmp_path):
+@pytest.mark.parametrize("program", ["shards.py", "shards_in_threads.py"])
+def test_shards_are_shared_evenly(member, tmp_path, program):
     def shares():
         found = [store.leader(f"indexer/shards/{shard}") for shard in range(12)]
         return Counter(each and each.value.decode() for each in found)
@@ -211,7 +212,7 @@ def test_shards_are_shared_evenly(member, tmp_path):
     workers = {}
     with blocking.connect(member) as store, ended(workers):
         for name in "abc":
-            workers[name] = Example("shards.py", tmp_path, member, name)
+            workers[name] = Example(program, tmp_path, member, name)
         wait_for(lambda: shares() == dict.fromkeys("abc", 4), WHOLE_S, "three shares")
 
         workers.pop("a").kill()
