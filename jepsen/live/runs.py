@@ -44,6 +44,7 @@ from jepsen.reports.outcomes import WORDS
 from jepsen.reports.report import report
 from jepsen.reports.run_directories import (
     HISTORY,
+    INODE,
     REPORT,
     RESULTS,
     directory_in,
@@ -552,6 +553,7 @@ def write_results(
         "began": (directory / HISTORY).exists(),
         "client_nodes": client_nodes,
         "directory": str(directory),
+        INODE: directory.stat().st_ino,
         "has_client_config": options.client_security is not None,
         SCHEDULE: schedule and asdict(schedule),
     }

@@ -42,6 +42,11 @@ class Option[V: (str, int, float, bool)]:
     def __get__(self, instance: object, owner: type | None = None) -> V:
         return self.default
 
+    @property
+    def is_any_text(self) -> bool:
+        """Whether the value may be any text, and so a command, a path or an address."""
+        return isinstance(self.default, str) and not self.choices
+
     def parse(self, text: str) -> V:
         """Convert this option's text from the command line to the type of its default. If the text
         is invalid, raise ValueError with a message that says what was expected."""

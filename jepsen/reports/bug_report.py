@@ -58,7 +58,8 @@ def write(
     """
     folder = history.parent / FOLDER
     folder.mkdir()
-    results = _without_secrets(results, secrets) | {"directory": FOLDER}
+    results = _without_secrets(results, secrets)
+    results |= {"directory": FOLDER, suspects.IS_BUG_REPORT: True}
     ops: Iterable[Op] = _Redacted(files.Recording(history), secrets)
     if history.stat().st_size <= HISTORY_BYTES_MAX:
         with files.Recorder(folder / history.name) as copy:

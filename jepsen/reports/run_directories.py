@@ -1,7 +1,7 @@
 """Creates, lists and reads the directories of stored runs."""
 
 import shutil
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
@@ -18,6 +18,9 @@ NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
 RESULTS: Final = "results.json"
 REPORT: Final = "report.html"
 LATEST: Final = "latest"
+INODE: Final = "inode"
+"""The key in a run's results that tells its own directory from a copy, which anybody may have
+edited. A path would be easy to guess."""
 
 
 def directory_in(store: Path, name: str, *, is_latest: bool = True) -> Path:
@@ -68,6 +71,11 @@ def read_results(directory: Path) -> dict[str, Any]:
     except InvalidFile as error:
         raise Unsuitable(f"{directory} is not the directory of a run: {error}") from error
     raise Unsuitable(f"{directory} is not the directory of a run")
+
+
+def is_original(directory: Path, results: Mapping[str, Any]) -> bool:
+    """Return whether the run with these results was made in this very directory."""
+    return results.get(INODE) == directory.stat().st_ino
 
 
 def runs(store: Path) -> Iterator[Path]:

@@ -13,7 +13,10 @@ import msgspec
 
 from jepsen.histories.injections import SCHEDULE, Injection, RecordedSchedule, healed_together
 from jepsen.reports import moments
+from jepsen.reports.secrets import is_masked
 
+IS_BUG_REPORT: Final = "is_bug_report"
+"""The key that marks the results in a bug report."""
 SHOWN: Final = 3
 """An anomaly is listed with this many groups of faults."""
 IN_FLIGHT_S: Final = 1.0
@@ -97,7 +100,24 @@ def of(results: Mapping[str, Any]) -> Suspects | None:
 def replay_command(results: Mapping[str, Any], only: str = "") -> str:
     """Return the command that repeats the faults of a run, or `only` those with these numbers."""
     words = ["quorate", "jepsen", "run", "--replay", str(results.get("directory"))]
+    if results.get(IS_BUG_REPORT):
+        words += _not_taken_over(results)
     return shlex.join([*words, *(["--only", only] if only else []), *(results.get("ssh") or ())])
+
+
+def classes_named(system: str, workload: str) -> dict[str, str]:
+    """Return those of the two options whose values have the form MODULE:CLASS."""
+    named = {"system": system, "workload": workload}
+    return {option: value for option, value in named.items() if ":" in value}
+
+
+def _not_taken_over(results: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the options that the reader of a bug report may have to give, except for secrets."""
+    for option, value in classes_named(results["system"], results["workload"]).items():
+        yield from (f"--{option}", value)
+    for name, value in results["system_options"].items():
+        if isinstance(value, str) and value and not is_masked(value):
+            yield from ("-O", f"{name}={value}")
 
 
 def numbers(group: Group) -> str:

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 from collections.abc import Callable, Mapping
@@ -384,6 +385,7 @@ class LosingAtKills(TellingSystem):
     """Loses all data when a node is killed."""
 
     loses = Option(False)
+    program = Option("")
     password = Option("", secret=True)
 
     def __init__(self, *arguments: Any) -> None:
@@ -429,6 +431,28 @@ def test_a_bug_report_is_enough_to_repeat_its_run(lossy: Run, quorate: Runner) -
     refused = quorate("jepsen", "run", "--replay", "bug-report")
     assert (refused.code, "add -O password=VALUE" in refused.err) == (254, True)
     assert quorate("jepsen", "run", "--replay", "bug-report", "-O", "password=x").code == 1
+
+
+def test_a_copied_run_runs_only_code_that_the_command_names(lossy: Run, quorate: Runner) -> None:
+    lossy("-O", "program=my server")
+    shutil.copytree("store/latest", "copy")
+    Path("store/latest/bug-report").rename("bug-report")
+    assert quorate("jepsen", "run", "--replay=store/latest", "--only=1").code == 1
+    for folder in ("copy", "bug-report"):
+        refused = quorate("jepsen", "run", "--replay", folder)
+        assert (refused.code, "add: -O 'program=my server'" in refused.err) == (254, True)
+    command = "quorate jepsen run --replay bug-report -O 'program=my server'"
+    assert f"  {command}\n" in Path("bug-report/README.txt").read_text(encoding="utf-8")
+    assert quorate(*shlex.split(command)[1:], "--only=1").code == 1
+
+    Path("copy/enclosed.py").write_text("open('imported', 'w').close()", encoding="utf-8")
+    path = Path("copy/results.json")
+    stored = json.loads(path.read_bytes())
+    for option in ("system", "workload"):
+        path.write_text(json.dumps(stored | {option: "copy.enclosed:X"}), encoding="utf-8")
+        refused = quorate("jepsen", "run", "--replay=copy")
+        assert (refused.code, f"add: --{option} copy.enclosed:X" in refused.err) == (254, True)
+    assert not Path("imported").exists()
 
 
 def test_a_replay_refuses_what_it_cannot_repeat(lossy: Run, quorate: Runner) -> None:

@@ -140,8 +140,11 @@ def test_the_fault_that_matters(tmp_path: Path) -> None:
     alone = paste(tmp_path, printed)
     assert (alone.returncode, "The run had no other fault" in alone.stdout) == (1, True)
     (tmp_path / "store/latest/bug-report").rename(tmp_path / "bug-report")
-    assert "the adapter's file sets.py" in (tmp_path / "bug-report/README.txt").read_text("utf-8")
-    assert paste(tmp_path, "quorate jepsen run --replay bug-report").returncode == 1
+    readme = (tmp_path / "bug-report/README.txt").read_text("utf-8")
+    again = "quorate jepsen run --replay bug-report --system sets:Sets"
+    assert "the adapter's file sets.py" in readme
+    assert f"  {again}\n" in readme
+    assert paste(tmp_path, again).returncode == 1
 
 
 def test_the_nightly_job(tmp_path: Path) -> None:

@@ -1,6 +1,7 @@
 """The options `--replay` and `--only` of `quorate jepsen run` repeat the faults of a stored run."""
 
-from collections.abc import Mapping
+import shlex
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -43,6 +44,8 @@ class RecordedOptions:
 class ReplayedRun:
     options: RecordedOptions
     schedule: RecordedSchedule
+    is_original: bool
+    """If not, the run may be a stranger's, and what can run code counts only if it is typed."""
 
     def defaults(self) -> dict[str, Any]:
         """Return the recorded options, by the names of the command's parameters."""
@@ -59,7 +62,19 @@ class ReplayedRun:
             "rate": options.rate,
             "start_timeout_s": options.start_timeout_s,
         }
-        return {name: value for name, value in values.items() if value is not None}
+        withheld = self._withheld_classes()
+        return {name: it for name, it in values.items() if it is not None and name not in withheld}
+
+    def _withheld_classes(self) -> dict[str, str]:
+        """Return the options that are not taken over, because they would import a module."""
+        from jepsen.reports.suspects import classes_named
+
+        return {} if self.is_original else classes_named(self.options.system, self.options.workload)
+
+    def require_classes(self) -> None:
+        """Refuse to go on without a system or workload that was not taken over."""
+        classes = self._withheld_classes().items()
+        _require([(f"--{name}", value) for name, value in classes if not _is_typed(name)])
 
     def system_options(self, system: str, given: Mapping[str, str]) -> dict[str, str]:
         """Add the recorded options of the adapter to the given ones, and show the former."""
@@ -74,6 +89,9 @@ class ReplayedRun:
             if is_masked(value):
                 raise click.UsageError(f"The run's secrets were not recorded: add -O {name}=VALUE.")
             taken[name] = str(value)
+        if not self.is_original:
+            _require([("-O", f"{name}={taken[name]}") for name in taken if known[name].is_any_text])
+        for name, value in taken.items():
             note(f"as in the recorded run: -O {name}={value}")
         return {**taken, **given}
 
@@ -107,12 +125,23 @@ class ReplayedRun:
             )
         if recorded.ssh and options.ssh is None and not _is_typed("nodes"):
             raise click.UsageError(
-                f"The run was on other machines: add {' '.join(recorded.ssh)}, or --nodes "
+                f"The run was on other machines: add {shlex.join(recorded.ssh)}, or --nodes "
                 f"{recorded.nodes} for this machine."
             )
         is_same_system = options.system == recorded.system
         if recorded.has_client_config and is_same_system and options.client_security is None:
             raise click.UsageError("The run's credentials were not recorded: add --client-config.")
+
+
+def _require(options: Sequence[tuple[str, str]]) -> None:
+    """Refuse the replay of a copied run that has these options, and say how to accept them."""
+    words = shlex.join(word for option in options for word in option)
+    if words:
+        raise click.UsageError(
+            "The run is a copy or a bug report, so options that can run code or name a server are "
+            "not taken over. If you trust them, add: "
+            + (words if words.isprintable() else ascii(words))
+        )
 
 
 def _is_typed(parameter: str) -> bool:
@@ -130,7 +159,7 @@ def _read(ctx: click.Context, param: click.Parameter, directory: Path | None) ->
     from jepsen.clients.client import Unsuitable
     from jepsen.faults import replays
     from jepsen.histories.injections import SCHEDULE, RecordedSchedule
-    from jepsen.reports.run_directories import read_results
+    from jepsen.reports.run_directories import is_original, read_results
 
     try:
         results = read_results(directory)
@@ -140,7 +169,8 @@ def _read(ctx: click.Context, param: click.Parameter, directory: Path | None) ->
                 "for the others, the report has a command with the same seed"
             )
         options = msgspec.convert(results, RecordedOptions)
-        replay = ReplayedRun(options, msgspec.convert(results[SCHEDULE], RecordedSchedule))
+        schedule = msgspec.convert(results[SCHEDULE], RecordedSchedule)
+        replay = ReplayedRun(options, schedule, is_original(directory, results))
         replays.check(replay.schedule, range(1, min(options.nodes, NODES_MAX) + 1))
     except Unsuitable as error:
         raise click.BadParameter(str(error)) from error
@@ -157,7 +187,8 @@ replay_option: Final = click.option(
     callback=_read,
     is_eager=True,
     help="Repeat the faults of this run or bug report: at their times, and at the nodes with the "
-    "same roles. The run's other options are the defaults, also commands among them.",
+    "same roles. The run's other options are the defaults. For a copy or a bug report, give again "
+    "those that can run code.",
 )
 only_option: Final = click.option(
     "--only",

@@ -235,6 +235,8 @@ def run(
     from jepsen.live import runs
     from jepsen.live.runner import LivePlan
 
+    if replay is not None:
+        replay.require_classes()
     workload = workload or next(iter(runs.workloads_of(system)), None)
     if workload is None:
         raise click.UsageError(
