@@ -23,6 +23,8 @@ def check(schedule: RecordedSchedule, nodes: Sequence[int]) -> None:
             raise ValueError(f"fault {each.number} has impossible targets") from None
         if each.leader not in (None, *nodes):
             raise ValueError(f"the leader of fault {each.number} is not one of the nodes")
+        if each.heal_s < each.at_s:
+            raise ValueError(f"fault {each.number} is healed before it begins")
     for group in healed_together(schedule.faults):
         if len({each.fault for each in group}) < len(group):
             raise ValueError(f"a fault is in force twice at {group[0].heal_s:g} s")

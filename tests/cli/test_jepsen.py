@@ -475,6 +475,7 @@ def test_a_replay_refuses_what_it_cannot_repeat(lossy: Run, quorate: Runner) -> 
         (with_fault(fault="partition"), [], "impossible targets"),
         (with_fault(fault="flood"), [], "'flood' is not one of"),
         (with_fault(at_s=-1), [], "are damaged"),
+        (with_fault(at_s=9, heal_s=8), [], "healed before it begins"),
     ]:
         path.write_text(json.dumps(stored | changes), encoding="utf-8")
         result = quorate("jepsen", "run", "--replay=store/latest", *arguments)

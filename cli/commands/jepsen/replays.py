@@ -125,7 +125,7 @@ class ReplayedRun:
             )
         if recorded.ssh and options.ssh is None and not _is_typed("nodes"):
             raise click.UsageError(
-                f"The run was on other machines: add {shlex.join(recorded.ssh)}, or --nodes "
+                f"The run was on other machines: add {_to_paste(recorded.ssh)}, or --nodes "
                 f"{recorded.nodes} for this machine."
             )
         is_same_system = options.system == recorded.system
@@ -135,13 +135,17 @@ class ReplayedRun:
 
 def _require(options: Sequence[tuple[str, str]]) -> None:
     """Refuse the replay of a copied run that has these options, and say how to accept them."""
-    words = shlex.join(word for option in options for word in option)
-    if words:
+    if words := [word for option in options for word in option]:
         raise click.UsageError(
             "The run is a copy or a bug report, so options that can run code or name a server are "
-            "not taken over. If you trust them, add: "
-            + (words if words.isprintable() else ascii(words))
+            f"not taken over. If you trust them, add: {_to_paste(words)}"
         )
+
+
+def _to_paste(words: Sequence[str]) -> str:
+    """Quote words from a file for a shell, and escape what a terminal would not show."""
+    text = shlex.join(words)
+    return text if text.isprintable() else ascii(text)
 
 
 def _is_typed(parameter: str) -> bool:
