@@ -45,7 +45,7 @@ class Option[V: (str, int, float, bool)]:
     @property
     def is_any_text(self) -> bool:
         """Whether the value may be any text, and so a command, a path or an address."""
-        return isinstance(self.default, str) and not self.choices
+        return type(self.default) is str and not self.choices
 
     def parse(self, text: str) -> V:
         """Convert this option's text from the command line to the type of its default. If the text

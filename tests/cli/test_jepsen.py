@@ -369,6 +369,7 @@ def test_a_refused_partition_is_only_noted_and_the_report_repeats_the_plan(
             "verdict": None,
             "client_nodes": None,
             "directory": None,
+            "inode": None,
             "schedule": None,
         }
 

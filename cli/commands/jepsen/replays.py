@@ -169,8 +169,8 @@ def _read(ctx: click.Context, param: click.Parameter, directory: Path | None) ->
         results = read_results(directory)
         if results.get(SCHEDULE) is None:
             raise click.BadParameter(
-                f"{directory} has no record of its faults. Only a live run with a verdict has one; "
-                "for the others, the report has a command with the same seed"
+                f"{directory} has no record of its faults: it is not a live run with a verdict, or "
+                "an earlier release made it. Its report has a command with the same seed"
             )
         options = msgspec.convert(results, RecordedOptions)
         schedule = msgspec.convert(results[SCHEDULE], RecordedSchedule)
