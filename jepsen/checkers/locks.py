@@ -108,8 +108,10 @@ def _early(acquired: list[Success], uses: list[Success], ops: list[Op]) -> Itera
 def _foreign(calls: list[Span]) -> Iterator[str]:
     """Yield a message for each operation that succeeded with a fencing token other than the one
     that its process got from its last `acquire`."""
-    tokens = {}
+    tokens: dict[int | str, Any] = {}
     for _, _, _, invoke, end in calls:
+        if invoke.f == "acquire" and (end is None or end.type == INFO):
+            tokens.pop(invoke.process, None)  # It may have got any token.
         if end is None or end.type != OK:
             continue
         token = invoke.value if end.value is None else end.value
