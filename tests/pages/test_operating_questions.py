@@ -52,6 +52,7 @@ def test_a_line_in_the_file_keeps_the_records_of_a_cluster_that_is_down_already(
     assert machine.run(read.format("clicks")) == "1\n"
 
 
+@pytest.mark.guard
 def test_a_search_by_time_stops_at_a_record_from_the_future(site):
     machine = site.machine(DESK)
     start(machine, ALONE + LOCAL)
