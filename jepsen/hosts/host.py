@@ -10,11 +10,13 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import IO, Final, Protocol
+from typing import IO, TYPE_CHECKING, Final, Protocol
 
 from jepsen.hosts.process_reaper import Reaper
 from jepsen.hosts.process_tree import State
-from raftlog.fork_server import ChildProcess
+
+if TYPE_CHECKING:  # Machines that are reached by SSH run this module without the rest of quorate.
+    from raftlog.fork_server import ChildProcess
 
 RUN_S: Final = 240.0
 OUTPUT_BYTES_MAX: Final = 1 << 20
