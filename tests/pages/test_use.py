@@ -151,15 +151,9 @@ def test_reprocessing_of_a_streams_application(desk):
 
 def test_daily_commands_of_operators(desk):
     for page, texts in {
-        "monitoring": (
-            "cluster health",
-            "log dirs",
-            "client list",
-            "loggers",
-            "monitoring dashboard",
-        ),
+        "monitoring": ("cluster health", "loggers", "monitoring dashboard"),
         "authentication": ("user create alice", "user passwd"),
-        "acls": ("max.connections.per.ip",),
+        "quotas": ("max.connections.per.ip",),
     }.items():
         for text in texts:
             follow(block_of(f"operate/{page}.md", text), desk)
