@@ -334,7 +334,9 @@ def test_the_page_of_an_idle_queue_reads_its_messages_once(scene, browser):
     assert 0 < fetched() - once < 1000
     browser.open(f"{scene.url}/clients")
     browser.wait_for("quorate-console", "#list")
-    assert "quorate-cli" not in browser.text("#list")
+    # The name of the software, which may stand below a client id, is that of all commands.
+    ids = "return [...document.querySelectorAll('#list tbody th bdi')].map((x) => x.textContent)"
+    assert set(browser.script(ids)) - {"tests"} == {"quorate-console"}
 
 
 # --- the store
