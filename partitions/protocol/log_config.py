@@ -25,8 +25,9 @@ class LogConfig:
     retention_bytes: int = -1
     by_arrival: bool = False
     """Whether `retention_ms` counts from a batch's arrival if that is later than its timestamp."""
-    timestamp_after_max_ms: int = 2**63 - 1
-    """How far ahead of the leader's clock an accepted batch's timestamp can be."""
+    timestamp_after_max_ms: int | None = None
+    """A timestamp further in the future than this is from a broker's wrong clock. None if producers
+    choose the timestamps, which they may have done under a higher limit."""
     index_interval_bytes: int = 4096
     """The sparse index gets a new entry after about this many bytes of batches."""
     max_message_bytes: int = 1_048_588

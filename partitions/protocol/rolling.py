@@ -44,7 +44,7 @@ def log_config(config: TopicConfig) -> LogConfig:
         retention_ms=config.retention_ms if config.deletes else -1,
         retention_bytes=config.retention_bytes if config.deletes else -1,
         by_arrival=config.retention_basis == BY_ARRIVAL,
-        timestamp_after_max_ms=0 if has_append_time else config.message_timestamp_after_max_ms,
+        timestamp_after_max_ms=config.message_timestamp_after_max_ms if has_append_time else None,
         index_interval_bytes=max(1, config.index_interval_bytes),
         max_message_bytes=config.max_message_bytes,
     )

@@ -127,8 +127,9 @@ def _age(times: FileTimes, config: LogConfig, now_ms: int, is_aged: bool) -> _Ag
     if config.retention_ms < 0 or not times.is_checked:
         return _Age.YOUNG
     if times.timestamp_ms >= 0:
-        # A timestamp in the future counts, unless only a wrong clock can have accepted it.
-        is_wrong = times.timestamp_ms > now_ms + config.timestamp_after_max_ms
+        # A timestamp in the future counts, unless a broker's wrong clock has set it.
+        limit_ms = config.timestamp_after_max_ms
+        is_wrong = limit_ms is not None and times.timestamp_ms > now_ms + limit_ms
         if not (is_expired(config, times.timestamp_ms, now_ms) or (is_wrong and is_aged)):
             return _Age.YOUNG
         if not config.by_arrival:

@@ -211,10 +211,9 @@ def start_slow(broker):
     broker.broker.manager.arrival_clock.__init__(broker.process)
 
 
-@pytest.mark.parametrize("stamps", ["CreateTime", "LogAppendTime"])
 @pytest.mark.parametrize("basis", ["arrival", "timestamp"])
-def test_records_that_were_stamped_by_a_fast_clock_expire_by_uptime(basis, stamps):
-    topic = Topic(nodes=1, retention_basis=basis, message_timestamp_type=stamps)
+def test_records_that_were_stamped_by_a_fast_broker_expire_by_uptime(basis):
+    topic = Topic(nodes=1, retention_basis=basis, message_timestamp_type="LogAppendTime")
     set_clock(topic.cluster.leader("t", 0), 365 * DAY_MS)
     topic.produce(age_ms=-365 * DAY_MS)
     set_clock(topic.cluster.leader("t", 0), 0)
@@ -222,14 +221,24 @@ def test_records_that_were_stamped_by_a_fast_clock_expire_by_uptime(basis, stamp
     assert topic.starts_at(RETENTION_S + 2) == {1}
 
 
-def test_a_timestamp_in_the_future_counts_if_the_topic_allows_it():
-    topic = Topic(nodes=1, message_timestamp_after_max_ms=2 * DAY_MS)
+@pytest.mark.parametrize(
+    "name, value",
+    [("message.timestamp.after.max.ms", "60000"), ("message.timestamp.type", "LogAppendTime")],
+)
+def test_a_producers_timestamp_in_the_future_still_counts_after_a_change(name, value):
+    topic = Topic(message_timestamp_after_max_ms=2 * DAY_MS)
     topic.produce(age_ms=-DAY_MS)
+    succeed(topic.cluster, TOPIC, "t", ("set", name, value))
     assert topic.starts_at(2 * RETENTION_S) == {0}
 
 
 def test_a_busy_segment_that_began_in_the_future_is_rolled():
-    topic = Topic(nodes=1, segment_ms=5000, retention_basis="timestamp")
+    topic = Topic(
+        nodes=1,
+        segment_ms=5000,
+        retention_basis="timestamp",
+        message_timestamp_type="LogAppendTime",
+    )
     set_clock(topic.cluster.leader("t", 0), 365 * DAY_MS)
     topic.produce(age_ms=-365 * DAY_MS)
     set_clock(topic.cluster.leader("t", 0), 0)
@@ -310,8 +319,8 @@ def backfill(policy, event):
 
 STREAM = test_a_stream_of_old_timestamps_rolls_and_expires
 WAS_FAST = test_a_clock_that_was_fast_does_not_stop_retention
-STAMPED = test_records_that_were_stamped_by_a_fast_clock_expire_by_uptime
-ALLOWED = test_a_timestamp_in_the_future_counts_if_the_topic_allows_it
+STAMPED = test_records_that_were_stamped_by_a_fast_broker_expire_by_uptime
+ALLOWED = test_a_producers_timestamp_in_the_future_still_counts_after_a_change
 RESTARTS = test_frequent_restarts_do_not_keep_the_arrivals_of_a_fast_clock
 SET_BACK = test_a_clock_that_is_set_back_and_then_corrected_deletes_nothing_early
 STARTS_SLOW = test_a_broker_that_starts_with_a_slow_clock_takes_arrivals_from_the_others
@@ -320,8 +329,8 @@ BUSY_KEY = test_a_busy_key_does_not_keep_the_records_of_other_keys
 MUTANTS = [
     (retention._age, "if not config.by_arrival", "if True", backfill("delete", "restart")),
     (retention._age, "if is_aged or ", "if ", lambda: WAS_FAST(0)),
-    (retention._age, " or (is_wrong and is_aged)", "", lambda: STAMPED("arrival", "LogAppendTime")),
-    (retention._age, "(is_wrong and is_aged)", "is_aged", ALLOWED),
+    (retention._age, " or (is_wrong and is_aged)", "", lambda: STAMPED("arrival")),
+    (retention._age, "(is_wrong and is_aged)", "is_aged", lambda: ALLOWED("segment.ms", "60000")),
     (retention._age, "return _Age.UNKNOWN", "return _Age.YOUNG", RESTARTS),
     (retention._age, "return _Age.UNKNOWN", "return _Age.EXPIRED", RESTARTS),
     (ArrivalClock.now_ms, "if not is_set_back or", "if True or", lambda: SET_BACK("CreateTime")),
