@@ -25,8 +25,10 @@ PRODUCERS_MAX: Final = 10_000
 """As many as a partition's table of idempotent producers has."""
 IDLE_US: Final = 24 * 3600 * 1_000_000
 """A producer that is silent for this long makes way for a new one."""
+IN_FLIGHT_MAX: Final = 5
+"""Clients have at most this many requests in flight on a connection."""
 REFUSALS_MAX: Final = 16
-"""For one producer. Clients have at most five requests in flight on a connection."""
+"""For one producer, on all its connections."""
 _NO_CONNECTION: Final = -1
 
 
@@ -45,8 +47,8 @@ class _Producer:
     seen_us: int
     refused: tuple[tuple[int, Hashable], ...] = ()
     """The writes whose repetition is awaited, each with its connection."""
-    believed: Hashable = None
-    """The fingerprint of the last batch on `connection`, while that is only believed."""
+    believed: tuple[Hashable, ...] = ()
+    """The fingerprints of the last batches on `connection`, while that is only believed."""
 
 
 class ProducerConnections:
@@ -93,7 +95,7 @@ class ProducerConnections:
         if not commits:
             self.distrust(producer, now_us)
         elif (known := self._producers.get(producer)) is not None:
-            known.believed = None
+            known.believed = ()
 
     def admits(
         self, producer: Hashable, connection: RequestConnection, write: Hashable, now_us: int
@@ -125,11 +127,12 @@ class ProducerConnections:
         """
         known = self._find(producer, now_us)
         is_first = known.connection == _NO_CONNECTION and not self.is_current(producer, connection)
-        if is_first or (known.believed is not None and known.connection == connection.id):
+        if is_first or (known.believed and known.connection == connection.id):
             if is_next:
-                known.connection, known.believed = connection.id, fingerprint()
+                known.connection = connection.id
+                known.believed = (*known.believed[1 - IN_FLIGHT_MAX :], fingerprint())
             return True
-        if known.believed is not None and not is_next and known.believed != fingerprint():
+        if known.believed and not is_next and fingerprint() not in known.believed:
             raise KafkaError(
                 ErrorCode.UNKNOWN_PRODUCER_ID,
                 "the transaction may have got a delayed batch of an aborted one: abort it",

@@ -129,7 +129,7 @@ class KafkaSession:
         "_buffered",
         "_connected_us",
         "_is_in_use",
-        "_names_software",
+        "_is_not_kafkajs",
         "_consuming",
         "_counters",
         "_delayed",
@@ -225,7 +225,7 @@ class KafkaSession:
         self._requests = self._received_bytes = self._sent_bytes = 0
         self.connection_id = connection_id
         self._connected_us = services.reactor.now_us()
-        self._is_in_use = self._names_software = False
+        self._is_in_use = self._is_not_kafkajs = False
         self.peer = peer
         self.address = peer.rpartition(":")[0]
         self._meter = ConnectionMeter(services.client_traffic, self.address)
@@ -582,7 +582,9 @@ class KafkaSession:
         usage.bytes_in += SIZE_BYTES + size
         if type(body) is api_versions.ApiVersionsRequest:
             meter.name_software(body.client_software_name, body.client_software_version)
-            self._names_software = bool(body.client_software_name)
+            # KafkaJS asks at most once, in a connection's first request. Java's client counts its
+            # requests across connections, so it has sent two before it connects to a coordinator.
+            self._is_not_kafkajs |= bool(body.client_software_name) or correlation_id > 1
         context = RequestContext(
             self.principal,
             self.listener,
@@ -597,7 +599,7 @@ class KafkaSession:
             usage,
             self._connected_us,
             self._is_in_use,
-            self._names_software,
+            self._is_not_kafkajs,
         )
         self._requests += 1
         counters = self._counters.of(api.key)

@@ -244,6 +244,18 @@ async def an_old_client_repeats_a_batch_that_was_believed(world):
     assert await world.committed() == [b"second"]
 
 
+async def an_old_client_repeats_all_batches_that_were_in_flight(world):
+    """librdkafka before 2.4 has up to five."""
+    lost = await world.connect(world.leader(TOPIC))
+    await world.next(commits=False)
+    for number in range(1, 7):
+        assert await world.write(lost, number, b"%d" % number, version=KAFKAJS_PRODUCE) == OK
+    live = await world.connect(world.leader(TOPIC))
+    for number in range(2, 8):
+        assert await world.write(live, number, b"%d" % number, version=KAFKAJS_PRODUCE) == OK
+    assert await world.committed() == [b"%d" % number for number in range(1, 8)]
+
+
 async def an_old_client_goes_on_with_a_new_connection(world):
     lost = await world.connect(world.leader(TOPIC))
     await world.next(commits=False)
@@ -310,6 +322,20 @@ async def a_client_that_names_its_software_is_not_taken_for_kafkajs(world):
     await world.move(TRANSACTION_STATE, successor)
     assert not await world.ends(dead)
     assert await world.ends(await world.connect(successor))
+
+
+async def an_old_java_client_is_not_taken_for_kafkajs(world):
+    """It counts its requests across connections, so its ApiVersions has a higher number."""
+    successor = world.follower(TRANSACTION_STATE)
+    of_java, of_kafkajs = await world.connect(successor), await world.connect(successor)
+    await world.look_up(of_java)
+    for connection in of_java, of_kafkajs:
+        await connection.request(wire.api_versions.ApiVersionsRequest(), 2, 30)
+        await world.look_up(connection)
+    await world.next(commits=True)
+    await world.move(TRANSACTION_STATE, successor)
+    assert not await world.ends(of_java)
+    assert await world.ends(of_kafkajs)
 
 
 async def kafkajs_commits_at_a_restarted_coordinator_that_has_the_role_again(world):
@@ -412,7 +438,7 @@ MUTANTS = [
     ),
     (
         ProducerConnections.believes,
-        "known.believed != fingerprint()",
+        "fingerprint() not in known.believed",
         "False",
         an_old_client_must_abort_if_a_delayed_batch_was_believed,
     ),
@@ -497,7 +523,7 @@ MUTANTS = [
     ),
     (
         end_txn.handle,
-        "context.names_software",
+        "context.is_not_kafkajs",
         "False",
         a_client_that_names_its_software_is_not_taken_for_kafkajs,
     ),

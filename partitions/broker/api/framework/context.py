@@ -40,8 +40,8 @@ class RequestContext(NamedTuple):
     """The monotonic time at which the connection was accepted."""
     is_in_use: bool = False
     """Whether the connection has brought a Produce, Metadata or FindCoordinator request."""
-    names_software: bool = False
-    """Whether the client has named its library on the connection (KIP-511)."""
+    is_not_kafkajs: bool = False
+    """Whether the connection has brought an ApiVersions request that KafkaJS would not send."""
 
 
 def guarded[**P](context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:

@@ -27,8 +27,8 @@ EPOCH_VERSION = 5
 """From this version, an EndTxn response has the producer epoch for the next transaction
 (KIP-890)."""
 REPEATED_VERSION = 2
-"""All known clients with this version repeat an EndTxn whose connection is closed, and so do those
-that name their software. KafkaJS, which does not, has version 1."""
+"""All known clients but KafkaJS repeat an EndTxn whose connection is closed. KafkaJS does not have
+this version."""
 _Response = schema.EndTxnResponse
 
 
@@ -44,7 +44,7 @@ def handle(
     gather: Gather[_Response] = Gather()
     producer = Producer(request.producer_id, request.producer_epoch)
     connection = RequestConnection(context.connection_id, context.connected_us)
-    repeats = context.api_version >= REPEATED_VERSION or context.names_software
+    repeats = context.api_version >= REPEATED_VERSION or context.is_not_kafkajs
     is_in_use = context.is_in_use and not repeats
 
     async def end() -> None:
