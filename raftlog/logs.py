@@ -11,8 +11,10 @@ import logging
 import sys
 from collections import Counter
 from collections.abc import Callable
-from functools import cache, partial
-from types import FunctionType
+from functools import partial
+from importlib import import_module
+from traceback import format_exception
+from types import FunctionType, SimpleNamespace
 from typing import Any
 
 from raftlog.interruptions import raise_if_from_signal
@@ -37,35 +39,37 @@ def before_import(configure: Callable[[], None]) -> None:
         _before_import[:] = [configure]
 
 
-def load_structlog() -> Any:
-    """Import and return structlog. Clients, which seldom log, leave that to their first line. A
-    server calls this at its start, because the import would block its event loop."""
-    while _before_import:
-        _before_import.pop()()
-    import structlog
-
-    return structlog
+def _imported_structlog() -> Any:
+    """Return structlog if the program uses it. This waits if another thread is importing it."""
+    return import_module("structlog") if "structlog" in sys.modules else None
 
 
-@cache
-def _standard() -> Any:
-    structlog = load_structlog()
-    return structlog.wrap_logger(
-        logging.getLogger("quorate"),
-        processors=[
-            structlog.stdlib.filter_by_level,
-            structlog.contextvars.merge_contextvars,
-            structlog.processors.format_exc_info,
-            structlog.processors.KeyValueRenderer(key_order=["event"]),
-        ],
-        wrapper_class=structlog.stdlib.BoundLogger,
-    )
+def _to_logging(level: str, event: str, /, *, exc_info: Any = None, **values: Any) -> None:
+    """Log a line of `name=value` pairs with the standard library."""
+    logger = logging.getLogger("quorate")
+    number = logging.getLevelNamesMapping().get(level.upper(), logging.ERROR)
+    if not logger.isEnabledFor(number):
+        return
+    if structlog := _imported_structlog():
+        values = structlog.contextvars.merge_contextvars(None, level, values)
+    if exc_info or level == "exception":
+        error = exc_info if isinstance(exc_info, BaseException) else sys.exception()
+        if error is not None:
+            values["exception"] = "".join(format_exception(error)).removesuffix("\n")
+    pairs = [f"{name}={value!r}" for name, value in {"event": event, **values}.items()]
+    getattr(logger, level)(" ".join(pairs))
+
+
+_STANDARD = SimpleNamespace({level: partial(_to_logging, level) for level in _LEVELS})
 
 
 def _current() -> Any:
-    """Choose between structlog and `logging`. A program may configure structlog at any time."""
-    structlog = load_structlog()
-    return structlog.get_logger() if structlog.is_configured() else _standard()
+    """Choose between structlog and `logging`. A program may configure structlog at any time. This
+    never imports it for a program that has not, because that would block its event loop."""
+    while _before_import:
+        _before_import.pop()()
+    structlog = _imported_structlog()
+    return structlog.get_logger() if structlog and structlog.is_configured() else _STANDARD
 
 
 def _log_or_drop(logger: Callable[[], Any], level: str, /, *arguments: Any, **values: Any) -> None:

@@ -58,3 +58,14 @@ def test_a_blocking_client_loads_no_library_that_it_does_not_use() -> None:
         f"print([name for name in {heavy} if name in sys.modules])"
     )
     assert subprocess.check_output([sys.executable, "-c", code], text=True).strip() == "[]"
+
+
+def test_a_clients_first_log_line_imports_no_library() -> None:
+    """That would block the program's event loop."""
+    code = (
+        "import sys; from metadata.store.host.locks import log; log.debug('hidden');"
+        "log.warning('late', key=b'a', exc_info=KeyError(1)); print('structlog' in sys.modules)"
+    )
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert done.stderr == "event='late' key=b'a' exception='KeyError: 1'\n"
+    assert done.stdout == "False\n"
