@@ -36,6 +36,9 @@ from metadata.store.state.rows import KEY
 
 READ_KEYS_MAX: Final = 32
 """The write of a key reads at most this many keys of the queue. All members keep its answer."""
+SEND_S: Final = 0.05
+"""If not even the grant was answered, a failed attempt waits only this long for its revocation.
+That sends it behind the key, also if the program closes the store next."""
 
 
 class GrantingStore(LeaseStore, Protocol):
@@ -89,20 +92,20 @@ async def _grant_with_key(store: GrantingStore, lease: Lease, wanted: Contender)
         is_refused = isinstance(granted.error, Refused)
         may_exist = not is_refused if granted.told else store._give_up(granted)
         if may_exist and not isinstance(error, LeaseNotFound | TooLarge):
-            await _revoke(store, lease)
+            await _revoke(store, lease, REVOKE_S if granted.told else SEND_S)
         raise
     older = [row for row in rows if row[KEY] != put.key]
     return QueuedKey(lease, put.key, created, not more and not blockers(older, wanted.limit))
 
 
-async def _revoke(store: GrantingStore, lease: Lease) -> None:
-    """Revoke a lease whose grant and key may still be on their way; in the background if that is
-    slow."""
+async def _revoke(store: GrantingStore, lease: Lease, wait_s: float) -> None:
+    """Revoke a lease whose grant and key may still be on their way; in the background after
+    `wait_s`."""
     done = trio.Event()
     with suppress(RuntimeError):  # The store has been closed, and its nursery with it.
         store.nursery.start_soon(_keep_revoking, store, lease, done)
         store._failed_grants.add(lease.id)
-        with trio.move_on_after(REVOKE_S, shield=True):
+        with trio.move_on_after(wait_s, shield=True):
             await done.wait()
 
 

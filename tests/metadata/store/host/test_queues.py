@@ -249,6 +249,17 @@ def test_attempts_in_an_outage_leave_one_revocation_and_then_no_key(monkeypatch)
     virtual_hosts.run(members, main)
 
 
+@on_a_follower
+async def test_a_cancelled_attempt_does_not_wait_for_a_silent_store(store, nursery, members):
+    await store.put("opens the session", "")
+    delayed = delay_writes(store, 3)
+    with trio.move_on_after(0.2) as scope:
+        async with store.lock("cron", ttl=600):
+            pytest.fail("its writes were delayed")
+    assert trio.current_time() - scope.deadline < 0.1  # virtual time
+    assert len(delayed) == 3, "the revocation follows the grant and the key"
+
+
 def test_a_queue_may_be_longer_than_a_transaction_may_read(monkeypatch):
     members = VirtualStore(1, StoreLimits(transaction_keys=1))
     clients = VirtualClients(members, monkeypatch)
