@@ -36,6 +36,8 @@ from metadata.syncobj.objects import (
     encode_arguments,
     results_of,
 )
+from metadata.syncobj.values import checksum
+from raftlog.addresses import split
 from raftlog.engine import MachineReplica
 from raftlog.errors import Misconfigured
 from raftlog.host.reactor import Wake
@@ -66,8 +68,8 @@ LOST: Final = (
 )
 DIFFERENT: Final = (
     "{}, so this new cluster does not start. Attributes that are set after super().__init__() are "
-    "replicated: give them the same value on all members. Set an attribute before that call if "
-    "each member needs its own"
+    "replicated, so all members would get one member's address. Set such an attribute before that "
+    "call"
 )
 DROPPED: Final = "calls are dropped, because this SyncObj has ended"
 MembershipChange = Callable[[LocalStore], Awaitable[None]]
@@ -157,12 +159,16 @@ class _InProgram:
     It implements `machine.ReplicatedObjects`.
     """
 
-    def __init__(self, objects: ObjectTable, loop: Loop) -> None:
+    def __init__(self, objects: ObjectTable, loop: Loop, address: str) -> None:
         self._objects = objects
         self._loop = loop
+        self._address = address
 
     def initial_checksums(self) -> dict[str, int]:
-        return self._objects.checksums
+        """Return those of the attributes that have this member's address, host or port, which no
+        other member can mean to share. Any member's time or random number will do for all."""
+        own = {checksum(each) for each in (self._address, *split(self._address))}
+        return {name: each for name, each in self._objects.checksums.items() if each in own}
 
     def call(self, calls: Sequence[Sequence[Any]]) -> bytes:
         return self._loop.in_program(partial(self._objects.call, calls))
@@ -335,7 +341,7 @@ class SyncObjHost:
                     secret_optional=conf.passwordOptional,
                     unsafe_open=conf.unsafeOpen,
                     sync=conf.fsync,
-                    objects=_InProgram(self.objects, self.loop),
+                    objects=_InProgram(self.objects, self.loop, location.address),
                 ) as self.store:
                     await self._serve(self.store)
             except NotAMember:

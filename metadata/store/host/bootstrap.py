@@ -82,7 +82,7 @@ async def ensure_bootstrapped(
 ) -> None:
     """Return once `directory` belongs to a member of a store. There is no timeout.
 
-    `checksums` describe the initial values of the member's replicated objects. Raises MemberLost,
+    `checksums` are the `initial_checksums` of the member's replicated objects. Raises MemberLost,
     NotAMember, InitialValuesDiffer and Misconfigured.
     """
     fs = OsFileSystem(directory)

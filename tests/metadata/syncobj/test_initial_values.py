@@ -14,6 +14,7 @@ from metadata.syncobj import (
 )
 from metadata.syncobj.objects import REPLACE, ObjectTable, encode_arguments
 from raftlog import free_ports
+from raftlog.addresses import split
 from tests.kits.live.waiting import wait_for
 from tests.metadata.syncobj.conftest import PATIENCE_S, Answers, Nothing, take_snapshot
 
@@ -110,13 +111,15 @@ def test_a_directory_that_has_never_been_a_member_takes_new_ones(tmp_path):
 
 @pytest.fixture
 def pair():
-    """Starts two members in the working directory, with these initial values."""
+    """Starts two members in the working directory, with these initial values. A function gets
+    the member's address."""
     addresses, programs = [f"127.0.0.1:{port}" for port in free_ports.pick(2)], []
 
     def pair(*initial):
         while programs:
             programs.pop().destroy_synchronous()
         for address, own in zip(addresses, initial, strict=False):
+            own = {name: each(address) if callable(each) else each for name, each in own.items()}
             programs.append(Account(address, addresses, SyncObjConf(fsync=False), **own))
         return programs
 
@@ -124,20 +127,23 @@ def pair():
     pair()
 
 
-def test_a_new_cluster_refuses_different_ones_until_they_agree(pair):
-    for program in pair({"me": 1, "credit": 9}, {"me": 2, "credit": 9}):
+@pytest.mark.parametrize("me", [str, lambda address: split(address)[1]], ids=["address", "port"])
+def test_a_new_cluster_refuses_each_members_own_address(pair, me):
+    for program in pair({"me": me, "credit": 9}, {"me": me, "credit": 9}):
         with pytest.raises(SyncObjException, match=r"values of self\.me, .* before that call"):
             program.spend("credit", 1, timeout=PATIENCE_S)
-    first, _ = pair({"me": {1: 0, 2: 0}, "credit": 5}, {"me": {2: 0, 1: 0}, "credit": 5})
+    first, _ = pair({"me": "127.0.0.1", "credit": 5}, {"me": "127.0.0.1", "credit": 5})
     assert first.spend("credit", 1, timeout=PATIENCE_S) == 4
 
 
-def test_a_cluster_of_an_earlier_release_goes_on_and_each_member_warns(pair, monkeypatch):
-    monkeypatch.setattr("metadata.syncobj.host._InProgram.initial_checksums", lambda objects: {})
-    programs = pair({"me": 1, "credit": 9}, {"me": 2, "credit": 9})
+def test_a_new_cluster_with_other_differences_starts_and_each_member_warns(pair):
+    programs = pair(
+        {"started": 1.5, "map": {1: 0, 2: 0}, "credit": 9},
+        {"started": 2.5, "map": {2: 0, 1: 0}, "credit": 9},
+    )
     for program in programs:  # without a call, so that the log has no record
         warned = program._SyncObj__objects._warned
-        wait_for(partial({"self.me"}.__eq__, warned), PATIENCE_S, "the warning")
+        wait_for(partial({"self.started"}.__eq__, warned), PATIENCE_S, "the warning")
     assert programs[0].spend("credit", 1, timeout=PATIENCE_S) == 8
 
 
