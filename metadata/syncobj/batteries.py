@@ -9,7 +9,7 @@ from pysyncobj.batteries import ReplCounter, ReplDict, ReplPriorityQueue, ReplQu
 from pysyncobj.syncobj import replicated
 
 from metadata.syncobj.lock_manager import ReplLockManager
-from metadata.syncobj.set_order import SetOrder
+from metadata.syncobj.set_order import SCANS_MAX, SetOrder, first_of
 from raftlog.interruptions import raise_if_from_signal
 
 __all__ = [
@@ -36,13 +36,15 @@ class ReplSet(batteries.ReplSet):  # type: ignore[misc]
 
     def __init__(self) -> None:
         self.__order: SetOrder | None = None
-        """Built by the first `pop`. It is set before the base's constructor, to stay local."""
+        """It is set before the base's constructor, to stay local."""
+        self.__scans = 0
+        """How many calls of `pop` still do without an index, since a method has had the set."""
         super().__init__()
 
     def rawData(self) -> Any:
         """Return the set itself, which only a replicated method may change."""
         if getattr(self._syncObj, "_is_applying", True):
-            self.__order = None
+            self.__order, self.__scans = None, SCANS_MAX
         return super().rawData()
 
     @replicated  # type: ignore[untyped-decorator]
@@ -70,8 +72,12 @@ class ReplSet(batteries.ReplSet):  # type: ignore[misc]
         data: set[Any] = super().rawData()
         if not data:
             raise KeyError("pop from an empty set")
-        self.__order = order = self.__valid_order() or SetOrder(data)
-        element = order.first()
+        if self.__scans:
+            self.__scans -= 1
+            element = first_of(data)
+        else:
+            self.__order = self.__valid_order() or SetOrder(data)
+            element = self.__order.first()
         self.__change(set.remove, element)
         return element
 

@@ -8,6 +8,13 @@ from metadata.syncobj import values
 
 SLACK: Final = 64
 """A heap is dropped once it has this many entries more than twice the set's size."""
+SCANS_MAX: Final = 4
+"""An index costs several scans, so one that `rawData` has ended is only rebuilt after this many."""
+
+
+def first_of(data: set[Any]) -> Any:
+    """Scan a set, which must not be empty, for its first element."""
+    return min(data) if set(map(type, data)) in values.SORTABLE else min(data, key=values.encode)
 
 
 class SetOrder:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from metadata.syncobj import FAIL_REASON, SyncObjException, values
+from metadata.syncobj import FAIL_REASON, SyncObjException, replicated, values
 from metadata.syncobj.batteries import (
     ReplCounter,
     ReplDict,
@@ -286,3 +286,17 @@ def test_an_object_belongs_to_one_program(start: Start) -> None:
     counter.inc(sync=True)
     with pytest.raises(SyncObjException, match="create a new one"):
         start(counter)
+
+
+def test_a_method_that_looks_at_the_set_before_each_pop_builds_no_index(
+    start: Start, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class Jobs(ReplSet):
+        @replicated
+        def take(self) -> Any:
+            return self.pop() if self.rawData() else None
+
+    monkeypatch.setattr("metadata.syncobj.batteries.SetOrder", None)
+    start(jobs := Jobs())
+    jobs.update(set(range(10)), sync=True)
+    assert [jobs.take(sync=True) for _ in range(11)] == [*range(10), None]
