@@ -2,7 +2,8 @@
 watch for these changes.
 
 A new client resumes watching at a revision that another client has reached. The final watches
-begin at the first revision, unless that fails: a store may discard old events.
+begin at the first revision, unless that fails or takes long: a store may discard old events, and a
+long run has many.
 """
 
 from collections import deque
@@ -20,6 +21,8 @@ KEYS: Final = 5
 PLACES: Final = 20
 """A new client starts its watch at one of this many revisions that watches have recently
 reached."""
+OLD_EVENTS_NS: Final = 20_000_000_000
+"""The final watches spend at most this long on old events, to reach the newest in time."""
 
 
 class WatchWorkload:
@@ -43,8 +46,9 @@ class WatchWorkload:
         """Revisions that watches have reached recently."""
         self._reached: dict[int | str, int] = {}
         self._is_ending = False
+        self._old_events_until_ns: int | None = None
         self._has_old_events = True
-        """False once a final watch has failed."""
+        """False once a final watch has failed, or `OLD_EVENTS_NS` have passed."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if random.random() < 0.5:
@@ -63,12 +67,16 @@ class WatchWorkload:
         return None if reached >= self._newest else ("watch", reached)
 
     def ended(self, op: Op) -> None:
-        if op.type != OK:
-            if self._is_ending:
+        if op.type == OK:
+            self._advance(op)
+        if self._is_ending:
+            self._old_events_until_ns = self._old_events_until_ns or op.time + OLD_EVENTS_NS
+            if op.type != OK or op.time >= self._old_events_until_ns:
                 self._has_old_events = False
                 if self._reached.get(op.process, 0) < self._places[0]:
                     self._reached.pop(op.process, None)
-            return
+
+    def _advance(self, op: Op) -> None:
         revision = op.value["revision"]
         self._newest = max(self._newest, revision)
         if op.f == "watch":

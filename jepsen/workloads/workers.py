@@ -25,9 +25,8 @@ READER_WAKES_S: Final = 0.25
 DRAWS_MAX: Final = 100
 """A client that should only write asks the workload this often for an operation that writes."""
 LAST_S: Final = 60.0
-"""The final reads after the heal must finish within this many seconds."""
-LAST_READ_S: Final = 0.02
-"""Each final read of a `ReadsAll` adds this to that limit, because a long run has many."""
+"""The final reads after the heal must finish within this many seconds. A long run of a
+`ReadsAll` has many, so each of those gets this long."""
 
 
 class Awaited:
@@ -199,7 +198,8 @@ class ClientWorker:
         take too long, record the next read as invoked but never completed, and give up."""
         context = self._context
         count = len(context.workload.final_reads()) if isinstance(context.workload, ReadsAll) else 0
-        give_up_ns = context.now_ns() + (LAST_S + count * LAST_READ_S) * 1e9
+        renewals = 2 * count  # A client may have to make each read, and to repeat it.
+        give_up_ns = context.now_ns() + LAST_S * 1e9
         while (returned := context.workload.last(self._process)) is not None:
             wanted = _invocation("last", returned)
             if context.now_ns() >= give_up_ns:
@@ -207,6 +207,9 @@ class ClientWorker:
                 return
             if await self._do(wanted):
                 self._keep_until_ns = inf  # A new client would have to read everything again.
+                if renewals:
+                    renewals -= 1
+                    give_up_ns = context.now_ns() + LAST_S * 1e9
             else:
                 await context.pause(RETRY_S)
 

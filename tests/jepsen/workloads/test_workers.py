@@ -6,6 +6,7 @@ from typing import Any
 from jepsen.clients.client import AsyncClient, Failed
 from jepsen.histories.operation import OK, Op
 from jepsen.workloads.admin import Admin
+from jepsen.workloads.bases import ReadsAll
 from jepsen.workloads.lock import LockWorkload
 from jepsen.workloads.queue import KEYS, QueueWorkload
 from jepsen.workloads.workers import RETRY_S, ClientWorker, RunContext
@@ -40,6 +41,23 @@ async def test_reads_that_fail_at_once_are_spread_over_time() -> None:
     await ClientWorker(context, 0, Random(1)).read_all()
     assert len(history) > 100
     assert context.slept_s >= RETRY_S * len(history) / 2 - RETRY_S
+
+
+async def test_final_reads_go_on_while_they_succeed():
+    class Numbers(ReadsAll):
+        def final_reads(self):
+            return [("read", number) for number in range(300)]
+
+    class Slow(Refusing):
+        async def invoke(self, f, value):
+            await context.pause(1)
+            return value
+
+    history = []
+    context = Context(Numbers(), 10, history.append)
+    context.new_client = lambda number: Slow()
+    await ClientWorker(context, 0, Random(1)).read_all()
+    assert {op.value for op in history if op.type == OK} == set(range(300))
 
 
 def test_only_quiet_keys_need_no_write_after_the_heal():
