@@ -70,7 +70,7 @@ class HistoryTransactions:
         self.first = array("q")
         """Item n is the number of the first transaction that was invoked after transaction n
         completed successfully. It is NONE if transaction n did not succeed."""
-        self._previous = array("q")
+        self.previous = array("q")
         """For each transaction, its process's previous successful one, or NONE."""
 
     def __len__(self) -> int:
@@ -81,7 +81,7 @@ class HistoryTransactions:
 
         Raises ValueError if a process has two operations at a time.
         """
-        first, previous, last = self.first, self._previous, dict[int | str, int]()
+        first, previous, last = self.first, self.previous, dict[int | str, int]()
         running: dict[int | str, tuple[int, Any]] = {}
         names = {TXN}
         for op in self._history:
@@ -128,7 +128,7 @@ class HistoryTransactions:
 
     def of_processes(self) -> Edges:
         """Yield an edge to each transaction from its process's previous successful one."""
-        for number, before in enumerate(self._previous):
+        for number, before in enumerate(self.previous):
             if before != NONE:
                 yield before, number, PROCESS, None, None, None
 

@@ -26,13 +26,15 @@ def judge(history: Iterable[Op], *, model: str = STRICT, has_final_reads: bool =
     """Check that no two reads saw two writes in opposite orders (a long fork). Raises ValueError if
     a key is written twice, or is read together with different sets of keys.
 
-    With `has_final_reads`, the reads after the last write must have all acknowledged writes.
+    With `has_final_reads`, also check that no acknowledged write is lost.
     """
     txns = HistoryTransactions(history)
     writes: dict[Any, tuple[Any, int, str]] = {}
     groups: dict[frozenset[Any], _Reads] = {}
-    latest: dict[Any, tuple[int, Any]] = {}
-    """The last transaction that read each key, and the value that it got."""
+    latest: dict[tuple[Any, bool], int] = {}
+    """For each key, the last transaction that found it (True), and the last that did not."""
+    newest_seen: dict[int, int] = {}
+    """For each successful transaction, the newest write that its process has read so far."""
     for number, type_, parts in txns.read():
         read = {}
         for f, key, value in parts:
@@ -40,16 +42,20 @@ def judge(history: Iterable[Op], *, model: str = STRICT, has_final_reads: bool =
                 read[key] = value
             elif f == "w" and writes.setdefault(key, (value, number, type_))[1] != number:
                 raise ValueError(f"{label(key)} is written twice")
-        if read and type_ == OK:
-            seen = frozenset([each for each in read.items() if each[1] is not None])
+        if type_ != OK:
+            continue
+        seen = frozenset([each for each in read.items() if each[1] is not None])
+        writers = [writes[key][1] for key, _ in seen if key in writes]
+        newest_seen[number] = max([newest_seen.get(txns.previous[number], -1), *writers])
+        if read:
             groups.setdefault(frozenset(read), {}).setdefault(seen, number)
-            latest.update((key, (number, value)) for key, value in read.items())
+            latest.update(((key, value is not None), number) for key, value in read.items())
     if sum(map(len, groups)) > len(frozenset().union(*groups)):
         raise ValueError(
             "a key is read in different groups of keys, but the long-fork checker needs each key "
             "to be always read with the same others: check it as rw-register"
         )
-    lost = list(_lost(latest, writes, txns.first)) if has_final_reads else []
+    lost = list(_lost(latest, newest_seen, writes, txns.first)) if has_final_reads else []
     found = chain(
         lost,
         chain.from_iterable(map(_forks, groups.values())),
@@ -85,15 +91,20 @@ def _doubt_unseen(
 
 
 def _lost(
-    latest: Mapping[Any, tuple[int, Any]],
+    latest: Mapping[tuple[Any, bool], int],
+    newest_seen: Mapping[int, int],
     writes: Mapping[Any, tuple[Any, int, str]],
     first_after: Sequence[int],
 ) -> Iterator[AnomalyFinding]:
+    """Yield the acknowledged writes that no read after the last write has found.
+
+    Reads may be stale. So a read only counts if its process has already seen a later write.
+    """
     last_writer = max((writer for _, writer, _ in writes.values()), default=0)
     for key, (value, writer, type_) in writes.items():
-        reader, found = latest.get(key, (0, value))
-        is_final = reader > last_writer and reader >= first_after[writer]
-        if type_ == OK and found is None and is_final:
+        reader = latest.get((key, False), -1)
+        is_missing = latest.get((key, True), -1) <= last_writer < reader
+        if type_ == OK and is_missing and newest_seen[reader] >= first_after[writer]:
             text = f"T1 wrote {value!r} to {label(key)}, but T2's final read lacks it"
             yield AnomalyFinding("lost-write", text, (writer, reader), key)
 

@@ -9,6 +9,7 @@ from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, RUN, Op
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.bases import REPEATED_READS, ReadsAll
 from jepsen.workloads.watch import WatchWorkload
+from jepsen.workloads.workers import LAST_S
 from tests.jepsen.checkers.histories import history
 from tests.jepsen.workloads.loop import Loop, sound
 
@@ -66,3 +67,33 @@ def test_the_final_watch_begins_at_the_start_unless_the_store_has_discarded_that
     assert workload.last(1) == ("watch", 0)
     workload.ended(Op(FAIL, 1, "watch", 0))
     assert workload.last(1) == ("watch", 31)
+
+
+def test_a_final_watch_that_catches_up_slowly_skips_ahead():
+    workload = WatchWorkload()
+    for revision in range(1, 1001):
+        workload.ended(Op(OK, 0, "watch", {"revision": revision, "events": []}))
+    seconds = 0
+    while wanted := workload.last(1):
+        seconds += 1
+        workload.ended(Op(OK, 1, "watch", {"revision": wanted[1] + 5}, seconds * 10**9))
+    assert 10 < seconds < LAST_S
+
+
+@pytest.mark.parametrize(
+    ("reads", "valid"),
+    [
+        ([(1, 1, 1), (1, 0, None)], False),
+        ([(1, 1, None), (1, 0, None)], True),
+        ([(1, 1, 1), (2, 0, None)], True),
+        ([(2, 0, 1), (1, 1, 1), (1, 0, None)], True),
+    ],
+    ids=["lost", "all nodes lag", "one node lags", "a client changes its node"],
+)
+def test_long_fork_does_not_take_a_stale_read_for_a_loss(reads, valid):
+    """Each final read has its process, key and value. The keys 0 and 1 were written in turn."""
+    calls = [(0, ["w", key, 1]) for key in (2, 3, 4)] + [(0, ["r", 4, 1])]
+    calls += [(0, ["w", 0, 1]), (0, ["w", 1, 1])]
+    calls += [(process, ["r", key, value]) for process, key, value in reads]
+    ops = [Op(kind, process, "txn", [part]) for process, part in calls for kind in (INVOKE, OK)]
+    assert WORKLOADS["long-fork"]().judge([BEGUN, *ops, DONE]).valid is valid
