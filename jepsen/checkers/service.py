@@ -62,7 +62,8 @@ class ServedOperations:
         names = set(expects.names(invoke.f, invoke.value))
         is_write = not names.isdisjoint(expects.writes)
         is_read = not is_write and not names.isdisjoint(expects.reads)
-        if not is_write and not is_read and (expects is not UNDECLARED or names & {*expects.setup}):
+        knows_writes = expects is not UNDECLARED and expects.writes
+        if not is_write and not is_read and (knows_writes or names & {*expects.setup}):
             return  # A client may join a group or assign partitions without the system.
         if not is_read:
             self._writes += 1
