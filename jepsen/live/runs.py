@@ -44,12 +44,13 @@ from jepsen.reports.outcomes import WORDS
 from jepsen.reports.report import report
 from jepsen.reports.run_directories import (
     HISTORY,
-    INODE,
     REPORT,
     RESULTS,
+    STAMP,
     directory_in,
     history_of,
     read_results,
+    stamp_of,
 )
 from jepsen.systems import SYSTEMS
 from jepsen.systems.brokers import BrokerSystem, ClientSecurity
@@ -553,7 +554,7 @@ def write_results(
         "began": (directory / HISTORY).exists(),
         "client_nodes": client_nodes,
         "directory": str(directory),
-        INODE: directory.stat().st_ino,
+        STAMP: stamp_of(directory),
         "has_client_config": options.client_security is not None,
         SCHEDULE: schedule and asdict(schedule),
     }

@@ -21,6 +21,7 @@ from jepsen.reports.markup import brief
 from jepsen.reports.moments import HistoryLine
 from jepsen.reports.outcomes import summary, word
 from jepsen.reports.report import command, figure, lines_of_keys
+from jepsen.reports.run_directories import STAMP
 from jepsen.reports.secrets import Secrets, is_masked
 from raftlog import __version__
 
@@ -59,7 +60,7 @@ def write(
     folder = history.parent / FOLDER
     folder.mkdir()
     results = _without_secrets(results, secrets)
-    results |= {"directory": FOLDER, suspects.IS_BUG_REPORT: True}
+    results |= {"directory": FOLDER, suspects.IS_BUG_REPORT: True, STAMP: None}
     ops: Iterable[Op] = _Redacted(files.Recording(history), secrets)
     if history.stat().st_size <= HISTORY_BYTES_MAX:
         with files.Recorder(folder / history.name) as copy:

@@ -18,9 +18,8 @@ NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
 RESULTS: Final = "results.json"
 REPORT: Final = "report.html"
 LATEST: Final = "latest"
-INODE: Final = "inode"
-"""The key in a run's results that tells its own directory from a copy, which anybody may have
-edited. A path would be easy to guess."""
+STAMP: Final = "stamp"
+"""The key of `stamp_of` in a run's results."""
 
 
 def directory_in(store: Path, name: str, *, is_latest: bool = True) -> Path:
@@ -73,9 +72,20 @@ def read_results(directory: Path) -> dict[str, Any]:
     raise Unsuitable(f"{directory} is not the directory of a run")
 
 
+def stamp_of(directory: Path) -> list[int] | None:
+    """Return what tells a run from its copies, which anybody may have edited: the inode of its
+    history, and that inode's last change. No archive sets that time, while inodes are reused."""
+    try:
+        status = (directory / HISTORY).lstat()
+    except OSError:
+        return None
+    return [status.st_ino, status.st_ctime_ns]
+
+
 def is_original(directory: Path, results: Mapping[str, Any]) -> bool:
     """Return whether the run with these results was made in this very directory."""
-    return results.get(INODE) == directory.stat().st_ino
+    stamp = stamp_of(directory)
+    return stamp is not None and results.get(STAMP) == stamp
 
 
 def runs(store: Path) -> Iterator[Path]:

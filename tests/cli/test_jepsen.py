@@ -369,7 +369,7 @@ def test_a_refused_partition_is_only_noted_and_the_report_repeats_the_plan(
             "verdict": None,
             "client_nodes": None,
             "directory": None,
-            "inode": None,
+            "stamp": None,
             "schedule": None,
         }
 
@@ -454,6 +454,17 @@ def test_a_copied_run_runs_only_code_that_the_command_names(lossy: Run, quorate:
         refused = quorate("jepsen", "run", "--replay=copy")
         assert (refused.code, f"add: --{option} copy.enclosed:X" in refused.err) == (254, True)
     assert not Path("imported").exists()
+
+
+def test_a_run_that_is_restored_into_its_own_directory_is_a_copy(
+    lossy: Run, quorate: Runner
+) -> None:
+    """A new directory often gets the inode of a deleted one."""
+    lossy("-O", "program=my server")
+    shutil.copytree("store/latest", "copy")
+    shutil.copytree("copy", "store/latest", dirs_exist_ok=True)
+    refused = quorate("jepsen", "run", "--replay=store/latest", "--only=1")
+    assert (refused.code, "add: -O 'program=my server'" in refused.err) == (254, True)
 
 
 def test_a_replay_refuses_what_it_cannot_repeat(lossy: Run, quorate: Runner) -> None:
