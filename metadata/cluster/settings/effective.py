@@ -6,7 +6,7 @@ defaults.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import IntEnum
 from functools import lru_cache
 from math import inf
@@ -136,10 +136,10 @@ def with_default(entry: ConfigEntry, text: str) -> ConfigEntry:
 def cluster_entries(settings: Mapping[str, str]) -> dict[str, ConfigEntry]:
     """Describe only the settings that are set for all brokers. Other values may differ between
     brokers."""
-    entries = broker_entries(BrokerLayers(dynamic_default=settings))
+    layers = BrokerLayers(dynamic_default=settings)
     return {
-        name: replace(entry, synonyms=entry.synonyms[:1])
-        for name, entry in entries.items()
+        name: _entry(name, d, _broker_synonyms(d, layers)[:1], not d.dynamic)
+        for name, d in every_broker_config().items()
         if name in settings
     }
 

@@ -15,7 +15,7 @@ from metadata.cluster.quorum.leader_notices import LeaderNotices
 from metadata.cluster.records import BrokerRegistered, ConfigResource, ConfigResourceType
 from metadata.cluster.settings import ConfigEntry, TopicEntries, broker_entries, group_entries
 from metadata.cluster.settings.brokers import DEFAULT_REPLICATION_FACTOR
-from metadata.cluster.settings.effective import ConfigSource, with_default
+from metadata.cluster.settings.effective import BrokerLayers, ConfigSource, with_default
 from metadata.cluster.settings.security import AUTHORIZER
 from metadata.rpc import Rpc
 from partitions.broker.api import SessionServices, registry
@@ -211,6 +211,7 @@ class ConfigAccess:
         self._live = settings
         self._image = image
         self._topic_entries: TopicEntries | None = None
+        self._broker_entries: tuple[BrokerLayers, dict[str, ConfigEntry]] | None = None
         self._tiering = tiering
         self._objects = objects
         self._compactions = compactions
@@ -240,7 +241,9 @@ class ConfigAccess:
         if voters:
             present = ",".join([str(_voter(broker.registration)) for broker in voters])
             layers = layers._replace(static={**layers.static, VOTERS: present})
-        entries = broker_entries(layers)
+        if self._broker_entries is None or self._broker_entries[0] != layers:
+            self._broker_entries = layers, broker_entries(layers)
+        entries = dict(self._broker_entries[1])
         factor = entries[DEFAULT_REPLICATION_FACTOR]
         if factor.source is ConfigSource.DEFAULT:
             entries[factor.name] = with_default(factor, str(default_factor(image, layers)))
