@@ -7,9 +7,9 @@ program, so they import none of our packages by name: the program may have its o
 `cli`.
 """
 
+import itertools
 import json
 import os
-import secrets
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
@@ -209,7 +209,9 @@ class Kafka:
         return FixtureAdmin(own | self._security, self._tell_remover)
 
     def _tell_supervisor(self, command: str) -> None:
-        if self._supervisor is not None:
+        # The supervisor's connection would count against a limit that is meant for the test.
+        has_limit = any(name.startswith("max.connections") for name in self._settings)
+        if self._supervisor is not None and not has_limit:
             self._supervisor.do(command)
 
     def _tell_remover(self, *command: Any) -> None:
@@ -370,6 +372,7 @@ class Process:
     def __init__(self, process: subprocess.Popen[bytes], complaints: IO[bytes]) -> None:
         self._process = process
         self._complaints = complaints
+        self._numbers = itertools.count()
         self._turn = Lock()
 
     def read(self, what: str = "broker") -> Any:
@@ -394,7 +397,7 @@ class Process:
         return its result. `jepsen.live.fixture_brokers` defines the commands. Raises ValueError if
         the command is invalid."""
         assert self._process.stdin is not None
-        tag = secrets.token_hex(8)
+        tag = f"<command {next(self._numbers)} of {os.getpid()}>"
         with self._turn:
             with suppress(BrokenPipeError):  # the process has ended: `_line` has the reason
                 self._process.stdin.write(json.dumps([tag, command, *arguments]).encode() + b"\n")

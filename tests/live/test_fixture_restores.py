@@ -73,3 +73,24 @@ def test_each_test_begins_with_what_was_set_outside_of_tests(project, mark, secu
     done = run(project, "test_settings.py", "-o", f"kafka_secure={secure}", limit_s=120)
     assert "2 passed" in done.stdout and done.returncode == 0, done.stdout + done.stderr
     assert left(project) == []
+
+
+UNDISTURBED = """
+import secrets
+from unittest import mock
+import pytest
+
+def test_a_mock_that_outlasts_the_fixture(monkeypatch, kafka):
+    monkeypatch.setattr(secrets, "token_hex", mock.Mock(side_effect=["only once"]))
+    assert secrets.token_hex() == "only once"
+
+@pytest.mark.kafka_broker(settings={"max.connections.per.ip": 1})
+def test_one_connection_is_enough_for_the_fixture(kafka):
+    assert not kafka.topics()
+"""
+
+
+def test_restoring_meets_neither_mocks_nor_limits(project):
+    (project / "test_undisturbed.py").write_text(UNDISTURBED)
+    done = run(project, "test_undisturbed.py", limit_s=120)
+    assert "2 passed" in done.stdout and done.returncode == 0, done.stdout + done.stderr
