@@ -59,6 +59,10 @@ class Example:
             if not LOG_LINE.match(line):  # the mesh says who comes and goes
                 self._lines.put(line.strip())
 
+    def _read_to_end(self) -> None:
+        self._reader.join(PATIENCE_S)
+        assert not self._reader.is_alive(), "a child process keeps the example's output open"
+
     def line(self) -> str:
         """The next line of its own; queue.Empty after PATIENCE_S."""
         return self._lines.get(timeout=PATIENCE_S)
@@ -84,14 +88,14 @@ class Example:
         assert self.process.stdin is not None
         self.process.stdin.close()
         assert self.process.wait(PATIENCE_S) == 0
-        self._reader.join()
+        self._read_to_end()
 
     def kill(self) -> None:
         """kill -9, including its child processes, which would keep its output open."""
         with suppress(ProcessLookupError):
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait(PATIENCE_S)
-        self._reader.join()
+        self._read_to_end()
         for pipe in (self.process.stdin, self.process.stdout):
             assert pipe is not None
             pipe.close()

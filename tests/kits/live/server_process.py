@@ -28,9 +28,14 @@ def server_process(
         try:
             yield process, wait_for(announcement, timeout_s, f"{ready!r} from {words}")[0]
         finally:
-            process.terminate()
-            try:
-                process.wait(timeout_s)
-            finally:
-                process.kill()
-                process.wait(timeout_s)
+            stop(process, timeout_s)
+
+
+def stop(process: subprocess.Popen[bytes], timeout_s: float) -> None:
+    """Send SIGTERM. If the process outlasts it by `timeout_s`, kill it and raise TimeoutExpired."""
+    process.terminate()
+    try:
+        process.wait(timeout_s)
+    finally:
+        process.kill()
+        process.wait(timeout_s)

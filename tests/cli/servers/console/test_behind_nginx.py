@@ -22,6 +22,7 @@ from tests.cli.servers.console.kit import running_dev
 from tests.cli.servers.console.subjects import MARKUP, write
 from tests.kits.browser import ENTER
 from tests.kits.cli.console_process import PATIENCE_S, serving
+from tests.kits.live.server_process import server_process, stop
 from tests.kits.live.waiting import wait_for
 
 pytestmark = [
@@ -57,7 +58,7 @@ def proxied(directory: Path, *options: str):
                 wait_for(lambda: listens(port), PATIENCE_S, "nginx")
                 yield f"http://127.0.0.1:{port}/kafka"
             finally:
-                nginx.terminate()
+                stop(nginx, PATIENCE_S)
 
 
 def listens(port: int) -> bool:
@@ -69,14 +70,10 @@ def listens(port: int) -> bool:
 def site(dev, tmp_path_factory):
     bootstrap = dev.ready["bootstrap"]
     words = launcher.quorate("registry", "serve", "-b", bootstrap, "--listen", "0", "-o", "json")
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as registry:
-        try:
-            said = json.loads(registry.stdout.readline())
-            options = ("-b", bootstrap, "--schema-registry", said["url"])
-            with proxied(tmp_path_factory.mktemp("nginx"), *options) as address:
-                yield address
-        finally:
-            registry.terminate()
+    with server_process(words, r"\{.*\}\n", PATIENCE_S) as (_, said):
+        options = ("-b", bootstrap, "--schema-registry", json.loads(said)["url"])
+        with proxied(tmp_path_factory.mktemp("nginx"), *options) as address:
+            yield address
 
 
 @pytest.fixture

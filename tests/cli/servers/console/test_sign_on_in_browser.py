@@ -14,6 +14,7 @@ from raftlog import free_ports
 from tests.kits.browser import PATIENCE_S, chromium
 from tests.kits.cli.console_process import serving
 from tests.kits.live.sasl_broker import sasl_broker
+from tests.kits.live.server_process import stop
 from tests.kits.live.waiting import wait_for
 from tests.kits.programs import npm
 
@@ -44,7 +45,7 @@ def real_provider(root, port, redirect_url):
             assert process.poll() is None, log.read_text()
             yield process, log
         finally:
-            process.terminate()
+            stop(process, PATIENCE_S)
 
 
 @contextmanager
