@@ -64,10 +64,32 @@ _WITH_OWN_ALERT: Final = (
 )
 _PLACE: Final = "job, group, topic, partition"
 _BEHIND_S: Final = 600
+_NIGHTLY_S: Final = 26 * 3600
+_BACKLOG: Final = 1000
+_COMMITTED: Final = "quorate_group_committed_offset{}"
+_MEMBERS: Final = "max by (job, group) (quorate_group_members{})"
+_LAG: Final = 'max by (job, group) (quorate_group_lag_records{group!=""})'
+_SHARE_LAG: Final = "sum by (job, group) (quorate_share_group_lag{})"
+_UNREAD_AGE: Final = (
+    f"quorate_group_lag_age_seconds{{}} and on ({_PLACE}) {_COMMITTED}"
+    f" or quorate_group_lag_age_seconds{{}} unless on (job, group) {_COMMITTED}"
+)
+"""A group that commits elsewhere may have skipped a partition's old records on purpose."""
 
 
 def _of_share_group(query: str) -> str:
     return f"sum by (job, group) ({query})"
+
+
+def _leaves_backlog(lag: str, age: str, progress: str) -> str:
+    """Return a PromQL query for the groups that read nothing of a large, old lag. One that has no
+    members for most of the time is a periodic job, and may pause for a day."""
+    oldest = f"max by (job, group) ({age})"
+    is_service = f"{_MEMBERS} > 0 or avg_over_time(({_MEMBERS} > bool 0)[2d:10m]) > 0.4"
+    return (
+        f"({oldest} > {_NIGHTLY_S} or {oldest} > {_BEHIND_S} and ({is_service}))"
+        f" and {lag} > {_BACKLOG} unless max by (job, group) ({progress}) > 0"
+    )
 
 
 def _falls_behind(age: str) -> str:
@@ -295,7 +317,8 @@ CLIENTS: Final = (
         "QuorateGroupLagging",
         WARNING,
         f"max by (job, group) (({_falls_behind('quorate_group_lag_age_seconds')})"
-        f" and on ({_PLACE}) changes(quorate_group_committed_offset{{}}[10m]) > 0)",
+        f" and on ({_PLACE}) changes({_COMMITTED}[10m]) > 0) or "
+        + _leaves_backlog(_LAG, _UNREAD_AGE, f"changes({_COMMITTED}[10m])"),
         "15m",
         "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind, and does not catch "
         "up.",
@@ -307,7 +330,13 @@ CLIENTS: Final = (
         f"max by ({_PLACE}) (quorate_group_stalled_seconds{{}}) > {_BEHIND_S}"
         # A share group may take long for a record, or pause before it tries again.
         f" unless on ({_PLACE}) (quorate_share_group_locked_records{{}} > 0"
-        " or quorate_share_group_backoff_records{} > 0)",
+        " or quorate_share_group_backoff_records{} > 0)"
+        # A consumer that has only run briefly leaves a small lag on purpose.
+        f" unless on (job, group) (({_LAG} or {_SHARE_LAG}) <= {_BACKLOG}"
+        f" unless count_over_time(({_MEMBERS} > 0)[2h:1m]) >= 20)"
+        # One that never commits has probably read the records.
+        " unless on (job, group) (max by (job, group) (quorate_group_lag{}) <= 100"
+        f" unless on (job, group) {_COMMITTED})",
         "5m",
         "Group {{ $labels.group }} has left a record of {{ $labels.topic }}-"
         "{{ $labels.partition }} waiting for {{ $value | humanizeDuration }}.",
@@ -319,10 +348,15 @@ CLIENTS: Final = (
         f"max by (job, group) ({_falls_behind('quorate_share_group_lag_age_seconds')})"
         f" and {_of_share_group('increase(quorate_share_group_deliveries_total{}[10m])')} > 0"
         # One old record that is being retried is no backlog.
-        f" unless {_of_share_group('quorate_share_group_lag{}')}"
+        f" unless {_SHARE_LAG}"
         f" <= {_of_share_group('increase(quorate_share_group_deliveries_total{}[5m])')}"
         f" + {_of_share_group('quorate_share_group_locked_records{}')}"
-        f" + {_of_share_group('quorate_share_group_backoff_records{}')}",
+        f" + {_of_share_group('quorate_share_group_backoff_records{}')} or "
+        + _leaves_backlog(
+            _SHARE_LAG,
+            "quorate_share_group_lag_age_seconds{}",
+            "increase(quorate_share_group_deliveries_total{}[10m])",
+        ),
         "15m",
         "Share group {{ $labels.group }} is {{ $value | humanizeDuration }} behind, and does not "
         "catch up.",

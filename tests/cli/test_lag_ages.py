@@ -298,6 +298,16 @@ def test_health_warns_before_and_after_retention_overtakes_a_group(one):
     assert one.document("group describe t")[0]["lag"] == 1
 
 
+def test_health_does_not_warn_of_consumers_that_never_commit(one):
+    one.create("t", {"retention.ms": "200000"}, offset=None)
+    one.join("t")
+    one.run(offsets.committed(one.client, "t", [TopicPartition("t", 0)]))
+    for _ in range(5):
+        one.write("t")
+        one.wait(60)
+        assert one.warnings() == []
+
+
 def test_health_warns_before_the_limit_on_size_overtakes_a_group(one):
     one.create("t", {"retention.bytes": "10000", "segment.bytes": "1024"})
     for _ in range(7):

@@ -70,6 +70,8 @@ class _Position:
     owed_from: int | None = None
     """Without a commit: the records from here on are newer than the group. None if unknown."""
     answer: _Answer | None = None
+    commits: bool = True
+    """False if the group has no commit in the whole topic. It may well have read the records."""
 
     @property
     def owed(self) -> Question:
@@ -195,6 +197,7 @@ class LagWatch:
     def _of_consumer(self, coordinator: GroupCoordinator, group_id: str) -> Iterator[_Position]:
         image, committed = self._image(), dict(coordinator.offsets(group_id))
         used_ms = coordinator.last_uses_ms(group_id)
+        with_commit = {topic for topic, _ in committed}
         from_start = cache(partial(coordinator.from_start, group_id))
         for (topic, partition), offset in offsets_of(image, coordinator, group_id).items():
             if (group := raft_group(image.topic(topic), partition)) is None:
@@ -202,8 +205,8 @@ class LagWatch:
             place = group_id, topic, partition, Question(group, offset or 0, False)
             if offset is None:
                 owed_from = 0 if from_start(topic) >> partition & 1 else None
-                now_us = self._reactor.now_us()
-                yield _Position(*place, None, None, used_ms.get(topic, -1), now_us, owed_from)
+                times = used_ms.get(topic, -1), self._reactor.now_us()
+                yield _Position(*place, None, None, *times, owed_from, commits=topic in with_commit)
             else:
                 commit = committed[topic, partition]
                 epoch = self._groups.rewinds.epoch_of(commit)
@@ -304,7 +307,7 @@ class LagWatch:
         # A group may delete what it has just committed, as Kafka Streams does.
         if has_missed and now_us - position.still_us >= STALL_US_MIN:
             check.risks.add_overtaken(*place, is_share=position.question.is_share)
-        elif is_waiting and backlog.is_endangered:
+        elif is_waiting and backlog.is_endangered and position.commits:
             check.risks.add_endangered(*place)
         still_us = min(waited_us, now_us - position.still_us)
         is_readable = backlog.record < backlog.stable_end

@@ -189,6 +189,60 @@ def test_groups_that_wait_on_purpose_raise_no_alert(tmp_path: Path) -> None:
     evaluate(tmp_path, series, [{"expr": ever, "eval_time": f"{MINUTES}m", "exp_samples": []}])
 
 
+def standing(lag: int, age: int, members: str, *, commits=True, stalls=False, share=False):
+    """The series of a group that reads nothing."""
+    kind = "share_group" if share else "group"
+    series = {
+        f"quorate_{kind}_lag{{{PLACE}}}": f"{lag}",
+        f"quorate_{kind}_lag_age_seconds{{{PLACE}}}": f"{age}+60",
+        'quorate_group_members{group="g"}': members,
+    }
+    if share:
+        series['quorate_share_group_deliveries_total{group="g"}'] = "7"
+        series[f"quorate_share_group_locked_records{{{PLACE}}}"] = members
+    else:
+        series['quorate_group_lag_records{group="g"}'] = f"{lag}"
+    if commits and not share:
+        series[f"quorate_group_committed_offset{{{PLACE}}}"] = "7"
+    if stalls:
+        series[f"quorate_group_stalled_seconds{{{PLACE}}}"] = "0+60"
+    return series
+
+
+def test_which_groups_that_stand_still_raise_an_alert(tmp_path: Path) -> None:
+    brief, long = "0x3 1x3 0", "1x29 0"
+    skipped = {'quorate_group_committed_offset{group="g",topic="t",partition="1"}': "7"}
+    stories = {
+        "one-off consumer": (standing(900, 0, brief, stalls=True), None),
+        "one-off worker": (standing(900, 0, brief, stalls=True, share=True), None),
+        "never commits": (standing(90, 0, "1", commits=False, stalls=True), None),
+        "began at the end": (standing(5000, DAY, "1", commits=False) | skipped, None),
+        "nightly job": (standing(5000, DAY // 2, brief), None),
+        "died on a quiet topic": (standing(1, 0, long, stalls=True), "GroupStuck"),
+        "died at once": (standing(5000, 0, brief, stalls=True), "GroupStuck"),
+        "fails on new records": (standing(500, 0, "1", commits=False, stalls=True), "GroupStuck"),
+        "fails on old records": (standing(5000, 600, "1", commits=False), "GroupLagging"),
+        "died hours ago": (standing(5000, 7200, long), "GroupLagging"),
+        "missed a night": (standing(5000, 2 * DAY, "0"), "GroupLagging"),
+        "hangs": (standing(5000, 0, "1", stalls=True, share=True), "ShareGroupLagging"),
+    }
+    series = [
+        {"series": name.replace("{", f'{{job="{job}",'), "values": f"{values}x{MINUTES}"}
+        for job, (own, _) in stories.items()
+        for name, values in own.items()
+    ]
+    firing = {
+        "expr": 'group by (job, alertname) (ALERTS{alertstate="firing"})',
+        "eval_time": f"{MINUTES}m",
+        "exp_samples": [
+            {"labels": f'{{job="{job}",alertname="Quorate{alert}"}}', "value": 1}
+            for job, (_, alert) in stories.items()
+            if alert
+        ],
+    }
+    evaluate(tmp_path, series, [firing])
+
+
 @pytest.mark.parametrize("up", ["0", "_"])
 def test_a_named_job_is_missed_although_it_was_never_seen(tmp_path: Path, up: str) -> None:
     firing = {
