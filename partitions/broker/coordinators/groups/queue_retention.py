@@ -26,6 +26,8 @@ log = get_logger()
 SLICE: Final = 50
 """Other work runs after this many groups or partitions, since some need no waiting."""
 _OnHold = Callable[[Hold | None], None]
+_Silent = dict[str | int | None, KafkaError]
+"""The coordinators that have not answered, by group id or by partition of `__share_group_state`."""
 
 
 class QueueRetention:
@@ -73,11 +75,11 @@ class QueueRetention:
         self._start()
 
     async def _answer_all(self) -> None:
-        silent: dict[str, KafkaError] = {}
+        silent: _Silent = {}
         guessed = await self._readers(silent)
         asked, self._asked = self._asked, {}
-        if silent:  # That queue could read any topic.
-            guessed = {replica.topic_id: list(silent) for replica in asked}
+        if unknown := [each for each in silent if isinstance(each, str)]:
+            guessed = {replica.topic_id: unknown for replica in asked}  # It could read any topic.
         stuck = self._stuck_dead_letters()
         for some in slices(asked.items(), SLICE):
             for replica, done in some:
@@ -93,7 +95,7 @@ class QueueRetention:
                 error=error.code.name,
             )
 
-    async def _readers(self, silent: dict[str, KafkaError]) -> Mapping[bytes, list[str]]:
+    async def _readers(self, silent: _Silent) -> Mapping[bytes, list[str]]:
         """Return the queues that are not recorded yet, by the ids of their topics. Stop at one
         whose coordinator does not answer, and add it to `silent`."""
         readers: dict[bytes, list[str]] = {}
@@ -110,21 +112,18 @@ class QueueRetention:
         return readers
 
     async def _hold(
-        self,
-        group: str,
-        replica: Replica,
-        silent: dict[str, KafkaError],
-        stuck: Container[ShareKey],
+        self, group: str, replica: Replica, silent: _Silent, stuck: Container[ShareKey]
     ) -> Hold:
-        """Return what a queue keeps. One in `silent` is not asked again, because each attempt would
-        delay the other queues."""
+        """Return what a queue keeps. A coordinator in `silent` is not asked again, because each
+        attempt would delay the other queues."""
         key = ShareKey(group, replica.topic_id, replica.partition)
-        if group in silent:
+        coordinator = self._states.partition_of(key)
+        if group in silent or coordinator in silent:
             return Hold(HoldReason.COORDINATOR, 0, group)
         try:
             stored = await stored_state(self._image(), self._states, key)
         except KafkaError as error:
-            silent[group] = error
+            silent[coordinator] = error
             return Hold(HoldReason.COORDINATOR, 0, group)
         start = replica.log_start_offset
         if stored is not None:

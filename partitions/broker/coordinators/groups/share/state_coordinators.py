@@ -241,6 +241,10 @@ class ShareStates:
         else:
             self._ask("read_share_state", key, [leader_epoch], done)
 
+    def partition_of(self, key: ShareKey) -> int | None:
+        """Return the partition of `__share_group_state` for a state, if that topic exists."""
+        return self._coordinators.partition_of(name_of(key))
+
     def look(self, key: ShareKey, done: OnSnapshot) -> None:
         self._ask("show_share_state", key, [], done)
 
