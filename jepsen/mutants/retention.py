@@ -23,6 +23,7 @@ from partitions.protocol.internal_topics import INTERNAL_TOPICS
 def protect_queues_only_once_read(patch: Patch) -> None:
     """Plant a bug: a new queue is not recorded until its first worker comes."""
     alter = queues.alter_queue
+    patch.setattr(queues, "follow_creation", lambda image, name, topic_id: [])
     patch.setattr(
         queues, "alter_queue", lambda image, group, added, removed: alter(image, group, (), removed)
     )

@@ -137,7 +137,10 @@ OWNER_TOKEN_FIELDS: tuple[tuple[str, CborSchema], ...] = (
     ("interval_ms", COUNT),
     ("may_remove", BOOL),
 )
-_QUEUE_TOPICS = Struct(r.QueueTopics, (("ids", Items(UUID, QUEUE_TOPICS_MAX)), ("epoch", EPOCH)))
+_QUEUE_TOPICS = Struct(
+    r.QueueTopics,
+    (("ids", Items(UUID, QUEUE_TOPICS_MAX)), ("epoch", EPOCH), ("is_assumed", BOOL)),
+)
 
 ROWS: tuple[Row, ...] = (
     Row(1, 1, r.ClusterCreated, (("cluster_id", Text(64, low=1)), ("feature_level", LEVEL))),

@@ -322,6 +322,8 @@ class QueueTopics(NamedTuple):
     """Sorted. Some may be those of deleted topics."""
     epoch: int = 0
     """Rises whenever the group gives up topics, so that a delayed report cannot add them again."""
+    is_assumed: bool = False
+    """Whether nobody has named a topic yet. The queue then has the first topic of its name."""
 
 
 @dataclass(frozen=True, slots=True)

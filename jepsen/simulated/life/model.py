@@ -77,6 +77,8 @@ class TopicReader:
 
     has_joined: bool = False
     is_queue: bool = False
+    is_assumed: bool = False
+    """Whether it is a queue only because the group has the topic's name."""
     finished: set[bytes] = field(default_factory=set)
     perhaps_finished: set[bytes] = field(default_factory=set)
     """Also has the records whose acknowledgement has failed."""
@@ -109,6 +111,8 @@ class RetentionModel:
         self.share_groups: set[str] = set()
         self.with_dead_letters: set[str] = set()
         """The groups whose settings name a dead-letter topic. Settings outlive their group."""
+        self._without_topic: set[str] = set()
+        """Those of them that will get the next topic of their name."""
         self.clock_error_ms = 0
         """Some or all brokers' clocks are this far ahead."""
         self.unnoticed_lag_ms = 0
@@ -123,20 +127,38 @@ class RetentionModel:
 
     # --- what has happened
 
-    def create_queue(self, name: str) -> None:
+    def create_topic(self, topic: ModelledTopic) -> None:
+        """Add an empty topic."""
+        self.topics[topic.name] = topic
+        if topic.name in self._without_topic:
+            self.create_queue(topic.name, is_assumed=True)
+
+    def create_queue(self, name: str, *, is_assumed: bool = False) -> None:
         """Make the topic `name` a queue of the group of that name, which need not exist."""
-        self.topics[name].readers.setdefault(name, TopicReader()).is_queue = True
+        self._without_topic.discard(name)
+        reader = self.topics[name].readers.setdefault(name, TopicReader())
+        reader.is_queue, reader.is_assumed = True, is_assumed
 
     def join(self, group: str, topic: ModelledTopic) -> TopicReader:
         """Note that a worker of a share group reads a topic."""
         self.share_groups.add(group)
         reader = topic.readers.setdefault(group, TopicReader())
+        self._without_topic.discard(group)
+        for each in self._readers(group):
+            if each.is_assumed:
+                each.is_queue = each.is_assumed = False
         reader.has_joined = True
         reader.is_queue |= group in self.with_dead_letters
         return reader
 
     def set_dead_letters(self, group: str) -> None:
-        """Give a group a dead-letter topic, which makes queues of the topics that it reads."""
+        """Give a group a dead-letter topic, which makes queues of the topics that it reads.
+        If it has read none, it gets the topic of its name."""
+        is_new = group not in self.with_dead_letters
+        if is_new and not any(reader.has_joined for reader in self._readers(group)):
+            self._without_topic.add(group)
+            if group in self.topics:
+                self.create_queue(group, is_assumed=True)
         self.with_dead_letters.add(group)
         for reader in self._readers(group):
             reader.is_queue |= reader.has_joined
@@ -144,12 +166,14 @@ class RetentionModel:
     def unset_dead_letters(self, group: str) -> None:
         """Take a group's dead-letter topic away, which ends its queues."""
         self.with_dead_letters.discard(group)
+        self._without_topic.discard(group)
         for reader in self._readers(group):
             reader.is_queue = False
 
     def delete_group(self, group: str) -> None:
         """Forget a group's progress and its queues."""
         self.share_groups.discard(group)
+        self._without_topic.discard(group)
         for topic in self.topics.values():
             topic.readers.pop(group, None)
 

@@ -70,7 +70,8 @@ async def add(life: Life, name: str, kind: Settings, random: Random) -> Modelled
     settings, partitions = small_segments(random) | dict(kind), random.choice((1, 1, 2))
     async with life.changing():
         await life.client.create_topic(name, partitions, REPLICAS, settings)
-    topic = life.model.topics[name] = ModelledTopic(name, settings, [[] for _ in range(partitions)])
+    topic = ModelledTopic(name, settings, [[] for _ in range(partitions)])
+    life.model.create_topic(topic)
     life.groups.create_topic(name, partitions, has_wrong_clocks=life.model.clock_error_ms != 0)
     return topic
 

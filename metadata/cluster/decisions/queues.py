@@ -6,9 +6,13 @@ finished, so every broker has to know its topics, even while its coordinator is 
 | Event | Who tells the controller | Decision |
 |---|---|---|
 | the group gets or loses its dead-letter topic | the change of settings | `follow_settings` |
+| a topic of the group's name is created | that creation | `follow_creation` |
 | `queue create`, `apply`, a restore, a mirror | the request AlterQueue | `alter_queue` |
 | the group begins to read a topic | its coordinator | `report_topics` |
 | the group or its offsets are deleted | its coordinator | `end_topics` |
+
+Until somebody names its topics, a new queue is assumed to read the topic of its group's name. That
+holds for one topic only, so a later one of the same name inherits nothing.
 
 Nothing is recorded below feature level 13.
 """
@@ -43,7 +47,16 @@ def follow_settings(image: MetadataImage, group: str, after: Mapping[str, str]) 
         return [QueueSet(group, None)] if group in image.queues else []
     if image.feature_level < RECORDED_QUEUES or has_dead_letters(image, group):
         return []
-    return [QueueSet(group, QueueTopics())]
+    named = image.topic(group)
+    return [QueueSet(group, QueueTopics((named.topic_id,) if named else (), is_assumed=True))]
+
+
+def follow_creation(image: MetadataImage, name: str, topic_id: bytes) -> list[QueueSet]:
+    """Return the records that go with the creation of a topic."""
+    present = image.queues.get(name)
+    if present is None or present.ids or not present.is_assumed:
+        return []
+    return [QueueSet(name, present._replace(ids=(topic_id,)))]
 
 
 def alter_queue(
@@ -69,7 +82,8 @@ def report_topics(
     present = image.queues.get(group, QueueTopics())
     if not is_recordable(image, group) or epoch != present.epoch:
         return _UNCHANGED
-    return _set(image, group, {*present.ids, *ids}, epoch)
+    kept = () if present.is_assumed and ids else present.ids
+    return _set(image, group, {*kept, *ids}, epoch)
 
 
 def end_topics(image: MetadataImage, group: str, ids: Collection[bytes] | None) -> Decision[None]:

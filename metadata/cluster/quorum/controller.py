@@ -330,7 +330,7 @@ class Controller:
                 full=self.disks.full,
                 broker=self._settings.layers(),
             )
-            records = (*absent, *created.records)
+            records = (*absent, *created.records, *queues.follow_creation(image, name, topic_id))
             if image.feature_level >= GROUP_STARTS:
                 records += (TopicDated(topic_id, max(0, self._reactor.wall_ms())),)
             return decide.Decision(records, created.result)

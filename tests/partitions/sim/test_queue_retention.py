@@ -12,6 +12,7 @@ from metadata.cluster.settings.consistency import DEAD_LETTERS
 from partitions.broker.coordinators.groups.coordinators import GroupCoordinators
 from partitions.broker.coordinators.groups.share import dead_letters
 from partitions.broker.coordinators.groups.share.state_coordinators import ShareStates
+from partitions.broker.coordinators.groups.share.state_records import ShareKey
 from partitions.clients.kafka import ClientError, TopicPartition, configs, offsets, queues, topics
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
@@ -79,10 +80,6 @@ class Queue:
     def delete_offsets(self):
         codes = self.cluster.run(resets.forget_topics(self.client, self.group, ["jobs"]))
         assert codes == {"jobs": 0}
-
-    def set_dead_letters_again(self):
-        self.set_dead_letters("")
-        self.set_dead_letters("dlq.x")
 
     def create_topic_again(self):
         self.cluster.run(topics.delete(self.client, "jobs"))
@@ -161,6 +158,33 @@ def test_a_queue_that_never_had_a_worker_keeps_all(mutant, start, monkeypatch):
     assert Queue(monkeypatch).start_after(8) == start
 
 
+@pytest.mark.parametrize("is_topic_first", [False, True])
+def test_settings_alone_make_a_queue_of_one_topic_of_their_name(is_topic_first, monkeypatch):
+    queue = Queue(monkeypatch, "mails")
+    if is_topic_first:
+        queue.set_dead_letters("")
+    queue.fill("mails")
+    queue.set_dead_letters("dlq.x")
+    assert queue.start_after(8, "mails") == 0
+    queue.cluster.run(topics.delete(queue.client, "mails"))
+    queue.fill("mails")
+    assert queue.start_after(8, "mails") == 10
+
+
+def test_a_group_that_reads_another_topic_gives_up_that_of_its_name(monkeypatch):
+    queue = Queue(monkeypatch, "mails")
+    queue.fill("mails")
+    queue.finish(4)
+    assert queue.start_after(8, "mails") == 10
+    assert queue.recorded() == ["jobs"]
+
+
+def test_a_queue_without_a_dead_letter_topic_keeps_nothing(monkeypatch):
+    queue = Queue(monkeypatch)
+    queue.set_dead_letters("")
+    assert (queue.start_after(8), queue.recorded()) == (10, None)
+
+
 @pytest.mark.parametrize(("mutant", "start"), [(None, 0), ("overlook-the-topics-of-queues", 10)])
 @pytest.mark.parametrize("joins_first", [False, True])
 def test_a_member_and_a_dead_letter_topic_make_a_queue(joins_first, mutant, start, monkeypatch):
@@ -186,7 +210,6 @@ def test_a_member_and_a_dead_letter_topic_make_a_queue(joins_first, mutant, star
         (Queue.delete_group, False),
         (Queue.delete_offsets, False),
         (Queue.delete_offsets, True),
-        (Queue.set_dead_letters_again, False),
         (Queue.create_topic_again, False),
         (Queue.create_topic_again, True),
     ],
@@ -253,6 +276,33 @@ def test_a_silent_coordinator_holds_back_only_its_queues(mutant, start, monkeypa
     silence_coordinators(monkeypatch)
     assert queue.start_after(8) == start
     assert queue.start_after(0, "clicks") == 10
+
+
+def test_a_silent_share_coordinator_is_asked_once_and_holds_back_only_its_states(monkeypatch):
+    queue = Queue(monkeypatch, brokers={"share.coordinator.state.topic.num.partitions": "2"})
+    cluster, names = queue.cluster, [f"jobs-{number}" for number in range(9)]
+    for name in names:
+        queue.fill(name)
+    starts = {TopicPartition(name, 0): 4 for name in names}
+    queue.insist(lambda: resets.set_offsets(queue.client, "jobs", GroupProtocol.SHARE, starts))
+    look, asked = ShareStates.look, []
+
+    def half_silent(self, key, done):
+        if self.partition_of(key):
+            look(self, key, done)
+        else:
+            asked.append((id(self), cluster.reactor.now_us()))
+            done(ErrorCode.COORDINATOR_NOT_AVAILABLE, None)
+
+    monkeypatch.setattr(ShareStates, "look", half_silent)
+    queue.start_after(8)
+    broker = cluster.running()[0].broker
+    for name in names:
+        key = ShareKey("jobs", broker.metadata.image.topic_ids[name], 0)
+        is_answered = broker.services.share_leader.states.partition_of(key)
+        start = cluster.run(queue.client.list_offsets(name, 0, offsets.EARLIEST))
+        assert start == (4 if is_answered else 0)
+    assert 0 < len(asked) == len(set(asked))
 
 
 @pytest.mark.parametrize(

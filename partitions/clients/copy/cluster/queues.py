@@ -39,7 +39,8 @@ class QueueWriter:
             present = recorded.get(group, {}).keys()
             added = wanted[group] - present
             removed = [name for name in present - wanted[group] if name in removable]
-            if added or removed:
+            # An empty change keeps the queue from assuming a later topic of its name.
+            if added or removed or recorded.get(group) == {}:
                 work = queues.record(self._client, group, added, removed)
                 if not await self._state.attempt(refusals.of_group_settings(group), work):
                     return

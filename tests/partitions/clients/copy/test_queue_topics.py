@@ -23,6 +23,7 @@ async def create_queue(site, group="workers"):
     settings = {name: {DEAD_LETTERS: "dlq.x"} for name in (group, "clicks")}
     await configs.alter(site.old, configs.ConfigOwnerType.GROUP, settings)
     await queues.record(site.old, group, ["jobs"])
+    await queues.record(site.old, "clicks", [], ["clicks"])
 
 
 def copy(site, kind):
@@ -49,6 +50,16 @@ def test_the_sources_default_retention_stays_a_default(kind, monkeypatch):
     copy(site, kind)
     assert kept_after(site, 20, monkeypatch) == ["jobs", "clicks"]
     assert kept_after(site, 20, monkeypatch) == ["jobs"]
+
+
+def test_a_mirrored_queue_that_has_ended_gets_no_later_topic_of_its_name():
+    site = Site()
+    settings = {"clicks": {DEAD_LETTERS: "dlq.x"}}
+    site.run(configs.alter(site.old, configs.ConfigOwnerType.GROUP, settings))
+    site.run(queues.record(site.old, "clicks", []))
+    site.run(Mirror(site.old, site.new).cycle())
+    site.run(site.new.create_topic("clicks", 1, 1))
+    assert site.run(queues.recorded(site.new, ["clicks"])) == {"clicks": {}}
 
 
 def test_a_restored_topic_brings_its_queue_under_any_name(monkeypatch):
