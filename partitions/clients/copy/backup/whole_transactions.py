@@ -117,10 +117,15 @@ class _Selector:
             at = SourcePartition(commit.offset.topic_id, commit.offset.partition)
             if at in cuts:
                 self._commits.setdefault((commit.group, at), []).append((commit, placed))
-        # The producer id -1 stands for commits outside of transactions.
-        self._unnamed = {-1} | {each.part.producer for each in everything if each.is_unnamed}
         self._last: dict[int, Rank] = {}
         self._add(each for each in everything if each.is_due)
+        # The producer id -1 stands for commits outside of transactions.
+        self._unnamed = {-1} | {
+            each.part.producer
+            for each in everything
+            # A transaction had ended everywhere before its producer's next one was due.
+            if each.is_unnamed and not (each.is_due and each.rank < self._last[each.part.producer])
+        }
 
     def run(self) -> Selection:
         while self._add(each for each in self._dependencies() if each.is_saved):

@@ -194,6 +194,24 @@ def test_without_numbers_only_a_cut_between_transactions_is_certain(monkeypatch)
     tell(story, settings=SETTINGS)
 
 
+def test_transactions_without_numbers_cause_no_doubt_once_a_later_one_has_committed(monkeypatch):
+    async def story(site):
+        teller = await Teller(site, 1).start()
+        with monkeypatch.context() as low_level:
+            low_level.setattr(markers, "NUMBERED_MARKERS", 1000)
+            await teller.transfer()
+            await teller.moment()
+        await teller.transfer()
+        await site.backup()
+        await teller.begin()
+        within = await teller.moment()
+        await teller.finish()
+        await site.backup()
+        assert await teller.restored(within) == BOTH
+
+    tell(story, settings=SETTINGS)
+
+
 async def back_up_as_earlier_releases(site, process=None):
     writer = (process or site.process()).backup()
     writer.target.cuts = None

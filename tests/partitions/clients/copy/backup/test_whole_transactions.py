@@ -1,5 +1,6 @@
 """The selection of transactions agrees with a model that knows which parts belong together."""
 
+from contextlib import suppress
 from dataclasses import dataclass, field
 from random import Random
 
@@ -76,12 +77,14 @@ class History:
         return {at: self.snapshots[begin + self.random.randrange(width)][at] for at in self.ends}
 
 
-def selected(history, due, whole, cuts, is_named):
+def selected(history, due, whole, cuts, is_named, named_from):
     parts, commits = {at: [] for at in DATA}, []
     for each in history.transfers:
         bumps = each.producer % 2 and is_named
         for at, own in each.records.items():
             offset, number = each.markers[at], each.number * is_named
+            if not bumps and each.times[at, offset] < named_from:
+                number = 0
             rank = (number, 0) if bumps else (0, number)
             marker = CommitMarker(offset, *rank, each.times[at, offset])
             ranges = own[0], own[-1] + 1, each.times[at, own[0]]
@@ -111,20 +114,20 @@ def restored(history, selection):
     return found
 
 
-def check(seed, is_named=True):
+def check(seed, is_named=True, named_from=0):
     random = Random(seed)
     history = History(random, random.choice((1, 2, 4, 16) if is_named else (1, 2)))
     width = random.choice((1, 10, 60))
     due, whole = history.one_pass(60, width), history.one_pass(60 + width, width)
     cuts = history.one_pass(random.choice((50, 60, 60 + 2 * width)), width)
     del cuts[LOG]
-    found = restored(history, selected(history, due, whole, cuts, is_named))
+    found = restored(history, selected(history, due, whole, cuts, is_named, named_from))
     assert all(len(answers) == 1 for answers in found.values()), "half"
     chosen = {each for each, answers in found.items() if True in answers}
     wanted = [e for e in history.transfers if any(n < due[at] for at, n in e.markers.items())]
     for each in wanted:
         wanted += [needed for needed in each.needs if needed not in wanted]
-    assert chosen == {*wanted} if is_named else chosen >= {*wanted}, "others"
+    assert chosen == {*wanted} if is_named and not named_from else chosen >= {*wanted}, "others"
 
 
 def test_the_transactions_that_are_due_are_selected_with_all_that_they_depend_on():
@@ -140,6 +143,12 @@ def test_unnamed_transactions_are_whole_or_in_doubt():
         except InDoubt as error:
             doubts.append(error.doubt)
     assert {*doubts} == {Doubt.UNNAMED} and len(doubts) < 400
+
+
+def test_transactions_are_whole_or_in_doubt_when_their_numbers_begin():
+    for seed in range(400):
+        with suppress(InDoubt):
+            check(seed, named_from=1 + seed % 100)
 
 
 @pytest.mark.parametrize(
