@@ -69,19 +69,36 @@ def test_a_file_means_what_it_means_to_java(read, text, expected):
 
 
 @pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (server("user_a='a' user_b=12 user_c@d=e/f+="), {"a": "a", "b": "12", "c@d": "e/f+="}),
+        (f"\ufeff# KafkaServer {{ x required; }};\n{ANN}Bob's gone.", {"ann": "a"}),
+        (ANN.removesuffix(";\n"), {"ann": "a"}),
+        (ANN + BOB, {"ann": "a"}),
+        (ANN + server("user_b=b", "CLIENT.KafkaServer"), {"b": "b"}),
+        (f'Client {{ x required a=12 b="${{unset}}" c=/d; }};\n{ANN}', {"ann": "a"}),
+        (server(f'password="${{unset}}" user_a=a; {SCRAM[:-1]} b="${{unset}}"'), {"a": "a"}),
+        (ANN + "controller.KafkaServer { io.example.Module required; };", {"ann": "a"}),
+        (ANN + server('user_b="${unset}"', "controller.KafkaServer"), {"ann": "a"}),
+    ],
+)
+def test_a_file_may_be_looser_than_java_allows(read, text, expected):
+    assert users(read(text)) == expected
+
+
+def test_a_replaced_section_needs_no_properties(read):
+    assert users(read(server('user_b="${unset}"'), **CLIENTS)) == {"ann": "a"}
+
+
+@pytest.mark.parametrize(
     ("text", "reason"),
     [
-        (ANN + BOB, "line 4: an earlier section has the same name"),
-        (f"# hunter2\n{ANN}", "line 1: .* comments begin with //"),
-        (ANN.removesuffix(";\n"), "a semicolon after }"),
-        (server("user_a='hunter2'"), "line 2: expected a value in double quotes"),
-        (server("user_a=2hunter2"), "a value in double quotes"),
-        (server('user_a@b="hunter2"'), "a name with @ in double quotes"),
+        (f"\n{ANN}".replace('"a"', '"a" hunter2'), "line 2: section 'KafkaServer': option 2"),
         (server('user_a="${hunter2}"'), "option 'user_a'.*add -DNAME=VALUE"),
         (server('user_a="${empty}"'), "property that is empty"),
-        (ANN.replace("required", "hunter2"), "one of required"),
-        (server("user_a=a; io.example.Module required"), "only Java can run"),
-        (ANN + server("user_b=b", "CLIENT.KafkaServer"), "in lower case"),
+        (ANN.replace("required", "hunter2"), "MODULE required"),
+        (server("user_a=a; io.example.Module required"), "names the wrong module"),
+        (ANN + server('user_b="${hunter2}"', "client.KafkaServer"), "add -DNAME=VALUE"),
         (ANN + f"client.KafkaServer {{ {SCRAM} }};", "client.plain.sasl.jaas.config has no users"),
     ],
 )

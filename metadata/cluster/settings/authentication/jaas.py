@@ -11,17 +11,17 @@ from typing import Final, NamedTuple
 PLAIN_MODULE: Final = "org.apache.kafka.common.security.plain.PlainLoginModule"
 KERBEROS_MODULE: Final = "com.sun.security.auth.module.Krb5LoginModule"
 USER_PREFIX: Final = "user_"
-_GAP: Final = r"(?:\s|/\*[\s\S]*?(?:\*/|\Z)|/[^\n\r]*)*+"
+GAP: Final = r"(?:\s|/\*[\s\S]*?(?:\*/|\Z)|/[^\n\r]*)*+"
 """White space and comments. In Java's tokenizer, a single slash also begins a comment."""
 _QUOTED: Final = r""""(?:[^"\\]|\\[\s\S])*+"|'(?:[^'\\]|\\[\s\S])*+'"""
 _BARE: Final = r"""(?:(?!/\*|//\s)[^\s"';{}])++"""
 _NAME: Final = rf"{_QUOTED}|{_BARE.format('=')}"
 _VALUE: Final = rf"{_QUOTED}|{_BARE.format('')}"
 _HEAD: Final = re.compile(
-    rf"""{_GAP}({_NAME}){_GAP}(["']?)(?i:required|requisite|sufficient|optional)\b\2"""
+    rf"""{GAP}({_NAME}){GAP}(["']?)(?i:required|requisite|sufficient|optional)\b\2"""
 )
-_OPTION: Final = re.compile(rf"{_GAP}({_NAME}){_GAP}=(?:(?=\s*/[/*\s]){_GAP}|\s*)({_VALUE})")
-_END: Final = re.compile(rf"{_GAP};{_GAP}")
+_OPTION: Final = re.compile(rf"{GAP}({_NAME}){GAP}=(?:(?=\s*/[/*\s]){GAP}|\s*)({_VALUE})")
+_END: Final = re.compile(rf"{GAP};{GAP}")
 _ESCAPE: Final = re.compile(r"\\(?:([0-3][0-7]{2}|[0-7]{1,2})|(.))", re.DOTALL)
 _UNSAFE: Final = re.compile(r'[\0-\x1f"\\]')
 _CONTROLS: Final = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
@@ -62,7 +62,15 @@ def kerberos_login(text: str) -> KerberosLogin:
 def module_and_options(text: str) -> tuple[str, dict[str, str]]:
     """Parse the name and the options of any JAAS login module. Raises ValueError, whose text has no
     password, if the syntax is invalid."""
-    head = _HEAD.match(text)
+    module, options, end = module_at(text, 0)
+    if end < len(text):
+        raise _not_understood(text[:end])
+    return module, options
+
+
+def module_at(text: str, start: int) -> tuple[str, dict[str, str], int]:
+    """Parse a login module that begins at `start`. Also return where the next one would begin."""
+    head = _HEAD.match(text, start)
     if head is None:
         raise ValueError(
             'the JAAS configuration must look like: MODULE required name="value" ... ;'
@@ -71,12 +79,16 @@ def module_and_options(text: str) -> tuple[str, dict[str, str]]:
     while (option := _OPTION.match(text, position)) is not None:
         position = option.end()
         options[_unquoted(option[1])] = _unquoted(option[2])
-    if _END.fullmatch(text, position) is None:
-        raise ValueError(
-            f"option {text[:position].count('=') + 1} is not understood: options are "
-            'name="value", and a semicolon follows the last one'
-        )
-    return _unquoted(head[1]), options
+    if (end := _END.match(text, position)) is None:
+        raise _not_understood(text[start:position])
+    return _unquoted(head[1]), options, end.end()
+
+
+def _not_understood(before: str) -> ValueError:
+    return ValueError(
+        f"option {before.count('=') + 1} is not understood: options are "
+        'name="value", and a semicolon follows the last one'
+    )
 
 
 def _options(text: str, mechanism: str, module: str) -> dict[str, str]:
@@ -90,16 +102,10 @@ def _options(text: str, mechanism: str, module: str) -> dict[str, str]:
 
 
 def _unquoted(token: str) -> str:
-    return unescaped(token[1:-1]) if token[0] in "\"'" else token
-
-
-def unescaped(text: str) -> str:
-    """Resolve the backslashes in the text between quotes."""
-
     def character(escape: re.Match[str]) -> str:
         return chr(int(escape[1], 8)) if escape[1] else _CONTROLS.get(escape[2], escape[2])
 
-    return _ESCAPE.sub(character, text)
+    return _ESCAPE.sub(character, token[1:-1]) if token[0] in "\"'" else token
 
 
 def module_text(module: str, options: Mapping[str, str]) -> str:

@@ -7,7 +7,7 @@ the environment.
 - `translation` decides what becomes of each setting, and `result` holds the outcome.
 - `listeners` turns the controller's listener into the peer listener.
 - `variables` reads the `KAFKA_*` variables of Kafka's container images.
-- `java_options` follows KAFKA_OPTS to a JAAS file, which `jaas_file` parses.
+- `java_options` follows KAFKA_OPTS to a JAAS file, in which `jaas_file` finds the sections.
 """
 
 from metadata.cluster.settings.kafka.result import Translation

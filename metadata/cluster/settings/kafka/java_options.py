@@ -5,7 +5,7 @@ has the password of the section's first PlainLoginModule that names it.
 """
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
@@ -15,32 +15,24 @@ from metadata.cluster.settings.authentication.jaas import (
     USER_PREFIX,
     module_text,
 )
-from metadata.cluster.settings.kafka.jaas_file import (
-    LoginModule,
-    UnknownProperty,
-    expanded,
-    read_sections,
-)
+from metadata.cluster.settings.kafka.jaas_file import JaasSection, expanded, server_sections
 
 _FILE: Final = "java.security.auth.login.config"
 _SECURITY: Final = re.compile(
     r"-D(java\.security(?!\.egd=|\.debug=)|javax\.net\.ssl|jdk\.tls|jdk\.certpath)"
 )
-_OF_THE_JVM: Final = ("java.", "user.", "os.", "file.", "path.", "line.")
-"""Java sets such properties by itself. In a section that brokers do not use, they do no harm."""
-_SECTION: Final = "KafkaServer"
-_WITHOUT_USERS: Final = (
-    "org.apache.kafka.common.security.scram.ScramLoginModule",
-    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
-)
+_WITHOUT_USERS: Final = (".ScramLoginModule", ".OAuthBearerLoginModule")
 
 
 class ServerSection(NamedTuple):
     """What a section of a JAAS file gives to brokers, as values of `sasl.jaas.config`."""
 
     plain: str
-    """Empty if the section has no PlainLoginModule."""
+    """Empty if the section has no PlainLoginModule. A module that only Java can run takes its
+    place, so that a listener which needs it is refused."""
     kerberos: str
+    problem: str = ""
+    """Why the section cannot be followed. Then it gives nothing."""
 
 
 class JavaOptions(NamedTuple):
@@ -53,8 +45,8 @@ class JavaOptions(NamedTuple):
 
 
 def read_java_options(text: str, read: Callable[[str], str]) -> JavaOptions:
-    """Read the JAAS file that the options name. Raise ValueError for a file that cannot be
-    followed, and for Java's other options about security."""
+    """Read the JAAS file that the options name. Raise ValueError if its path is invalid, and
+    for Java's other options about security."""
     options = text.replace('"', " ").split()
     path = None
     for option in options:
@@ -70,57 +62,28 @@ def read_java_options(text: str, read: Callable[[str], str]) -> JavaOptions:
     try:
         path = expanded(path, properties)
         content = read(unquote(urlsplit(path).path) if path.startswith("file:") else path)
-        sections = _server_sections(read_sections(content), properties)
     except ValueError as error:
         raise ValueError(f"the JAAS file {path}: {error}") from error
+    sections: dict[str, ServerSection] = {}
+    for section in server_sections(content):
+        try:
+            found = _server_section(section, properties)
+        except ValueError as error:
+            found = ServerSection("", "", f"the JAAS file {path}: {section.place}: {error}")
+        sections.setdefault(section.listener, found)
     used = {f"-D{name}" for name in properties if f"${{{name}}}" in content} | {f"-D{_FILE}"}
     names = [each.partition("=")[0] for each in options if each.startswith("-")]
     return JavaOptions(sections, [name for name in names if name not in used])
 
 
-def _server_sections(
-    sections: Mapping[str, Sequence[LoginModule]], properties: Mapping[str, str]
-) -> dict[str, ServerSection]:
-    found = {}
-    for name, written in sections.items():
-        listener, _, kind = name.rpartition(".")
-        try:
-            modules = [_expanded(each, properties, is_used=kind == _SECTION) for each in written]
-            if kind != _SECTION or not modules:  # To Java, an empty section does not exist.
-                continue
-            if listener != listener.lower() or name.startswith("."):
-                raise ValueError(
-                    "Kafka ignores it. Remove it, or begin with a listener's name in lower case"
-                )
-            found[listener] = _server_section(modules)
-        except ValueError as error:
-            raise ValueError(f"section {name[:80]!r}: {error}") from error
-    return found
-
-
-def _expanded(module: LoginModule, properties: Mapping[str, str], is_used: bool) -> LoginModule:
-    options = {}
-    for name, value in module.options.items():
-        try:
-            options[name] = expanded(value, properties)
-        except UnknownProperty as error:
-            if is_used or not error.name.startswith(_OF_THE_JVM):
-                raise ValueError(
-                    f"option {name[:80]!r}: {error}. Write the value itself, or add -DNAME=VALUE, "
-                    "without quotes, to KAFKA_OPTS"
-                ) from error
-    return LoginModule(module.name, options)
-
-
-def _server_section(modules: Sequence[LoginModule]) -> ServerSection:
-    for module in modules:
-        if module.name not in (PLAIN_MODULE, KERBEROS_MODULE, *_WITHOUT_USERS):
-            raise ValueError(
-                f"only Java can run the login module {module.name[:120]!r}. Remove it, and see "
-                "docs/operate/authentication.md for the mechanisms"
-            )
-    plain = [each.options for each in modules if each.name == PLAIN_MODULE]
-    kerberos = [each.options for each in modules if each.name == KERBEROS_MODULE]
+def _server_section(section: JaasSection, properties: Mapping[str, str]) -> ServerSection:
+    if section.problem:
+        raise ValueError(section.problem)
+    for name, _ in section.modules:
+        if name not in (PLAIN_MODULE, KERBEROS_MODULE) and not name.endswith(_WITHOUT_USERS):
+            return ServerSection(module_text(name, {}), "")
+    plain = [each.options for each in section.modules if each.name == PLAIN_MODULE]
+    kerberos = [each.options for each in section.modules if each.name == KERBEROS_MODULE]
     if len(kerberos) > 1:
         raise ValueError("a listener has only one Kerberos principal: keep one Krb5LoginModule")
     users = {
@@ -130,6 +93,19 @@ def _server_section(modules: Sequence[LoginModule]) -> ServerSection:
         if name.startswith(USER_PREFIX)
     }
     return ServerSection(
-        module_text(PLAIN_MODULE, users) if plain else "",
-        module_text(KERBEROS_MODULE, kerberos[0]) if kerberos else "",
+        module_text(PLAIN_MODULE, _expanded(users, properties)) if plain else "",
+        module_text(KERBEROS_MODULE, _expanded(kerberos[0], properties)) if kerberos else "",
     )
+
+
+def _expanded(options: Mapping[str, str], properties: Mapping[str, str]) -> dict[str, str]:
+    found = {}
+    for name, value in options.items():
+        try:
+            found[name] = expanded(value, properties)
+        except ValueError as error:
+            raise ValueError(
+                f"option {name[:80]!r}: {error}. Write the value itself, or add -DNAME=VALUE, "
+                "without quotes, to KAFKA_OPTS"
+            ) from error
+    return found

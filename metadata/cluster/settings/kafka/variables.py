@@ -86,11 +86,11 @@ def read_variables(
     derived: dict[str, str] = {}
     try:
         sections, unused = read_java_options(given.get(_OPTS, ""), read)
+        derived = _jaas_settings(sections or {}, listeners, explicit, has_users=bool(users))
     except ValueError as error:
         refused[_OPTS], sections, unused = str(error), None, []
     if sections is not None:
         variable = spellings.get(_OPTS, _OPTS)
-        derived = _jaas_settings(sections, listeners, explicit, has_users=bool(users))
         spellings |= dict.fromkeys(derived, variable)
         if unused:
             notes.append(f"without effect in {variable}: {', '.join(unused)}")
@@ -179,13 +179,16 @@ def _jaas_settings(
     has_users: bool,
 ) -> dict[str, str]:
     """Return the settings for a JAAS file's sections. `has_users` means that Bitnami's variables
-    give PLAIN's users, in place of the general section."""
+    give PLAIN's users, in place of the general section. Raise ValueError if a section counts, but
+    cannot be followed."""
     found = {}
-    for listener, (plain, kerberos) in sections.items():
+    for listener, (plain, kerberos, problem) in sections.items():
         name = listener_name(listener, _JAAS) if listener else _JAAS
         if name in explicit:
             continue
         is_taken = has_users and not listener
+        if problem and not is_taken and (not listener or listener in listeners):
+            raise ValueError(problem)
         if not is_taken and (listener or plain or kerberos):
             # A listener's own section hides the users of the general one, even if it has none.
             found[name] = plain or kerberos or plain_text({})
