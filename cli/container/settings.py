@@ -40,7 +40,7 @@ from metadata.cluster.settings.loading import (
     environment_name,
 )
 from metadata.cluster.settings.peers import would_demand_login
-from metadata.cluster.settings.table import ALIASES
+from metadata.cluster.settings.table import ALIASES, broker_definition
 from metadata.input.files import SETTINGS, read_text
 from metadata.input.settings_files import as_text, parse_settings, read_settings
 from partitions.clients.tools.errors import Invalid
@@ -148,10 +148,11 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
     dropped = kafka_variables(environment)
     result = {name: text for name, text in environment.items() if name not in dropped}
     result |= {environment_name(name): text for name, text in added.items()}
-    settings, warnings = (
-        load(config, (), environment=result),
-        kafkas.translation.warnings(kafkas.spelled),
-    )
+    settings = load(config, (), environment=result)
+    # The broker warns of the settings that it gets, and gives the reason.
+    translation = kafkas.translation
+    translation.ignored = [name for name in translation.ignored if not _is_warned_of(name, added)]
+    warnings = translation.warnings(kafkas.spelled)
     if INTERNAL_FACTORS[0] in factors and not is_loopback(settings.peer_listener.host):
         warnings.append(
             f"the state of groups and transactions gets as many replicas as there are voters: "
@@ -178,6 +179,10 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
 
 def _canonical(name: str) -> str:
     return ALIASES[name][0].broker_name if name in ALIASES else name
+
+
+def _is_warned_of(name: str, added: Mapping[str, str]) -> bool:
+    return name in added and bool(broker_definition(_canonical(name)).warning(added[name]))
 
 
 def _in_file(config: Path | None) -> tuple[dict[str, str], dict[str, str]]:

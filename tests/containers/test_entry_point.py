@@ -217,3 +217,9 @@ def test_the_only_voter_is_formatted_without_a_directory_id(line, flags, tmp_pat
     for _ in range(2):
         assert main([*command, "--ignore-formatted", *flags]) == 0
         assert json.loads(capsys.readouterr().out)["voter"]
+
+
+def test_a_setting_without_effect_gets_one_warning():
+    found = read_container(None, {"KAFKA_NUM_NETWORK_THREADS": "3", "KAFKA_NO_SUCH": "1"})
+    assert found.warnings == ["without effect in quorate: KAFKA_NO_SUCH"]
+    assert [each.split()[0] for each in found.settings.warnings] == ["num.network.threads"]
