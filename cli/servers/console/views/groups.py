@@ -8,7 +8,8 @@ import msgspec
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms, lags
 from cli.servers.console.visit import Visit
-from partitions.clients.kafka import TopicPartition, configs, results
+from metadata.cluster.acls import AclOperation
+from partitions.clients.kafka import Client, TopicPartition, authorized, configs, results
 from partitions.clients.kafka.groups import descriptions
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
 from partitions.clients.kafka.groups.resets import Goal
@@ -24,7 +25,7 @@ from partitions.protocol.records.dead_letters import REPLAY_GROUP
 GOALS: Final = ("earliest", "latest", "time", "offset", "shift")
 SHARE_START: Final = "share.auto.offset.reset"
 SETTING_S: Final = 60.0
-"""A group's setting is cached this long, since brokers log each refusal."""
+"""A group's setting is cached this long."""
 _Move = tuple[str, int, int | None, int]
 """A topic, a partition, and a group's old and new offset there."""
 
@@ -69,12 +70,20 @@ async def _start_anew(visit: Visit, document: Data) -> Data | None:
     group, client = document["group"], visit.client
     if document["lag"] is None or not document["offsets"]:
         return None
-    ask = partial(configs.readable, client, configs.ConfigOwnerType.GROUP, [group], [SHARE_START])
-    entry = (await visit.shared(("start", group), ask, SETTING_S)).get(group, {}).get(SHARE_START)
+    start = await visit.shared(("start", group), partial(_share_start, client, group), SETTING_S)
     ends = {TopicPartition(x["topic"], x["partition"]): x["end"] for x in document["offsets"]}
     firsts = results(await list_offsets(client, dict.fromkeys(ends, EARLIEST)))
     stored = sum((end or 0) - firsts[at].offset for at, end in ends.items())
-    return {"at": entry.value if entry else None, "finished": max(0, stored - document["lag"])}
+    return {"at": start, "finished": max(0, stored - document["lag"])}
+
+
+async def _share_start(client: Client, group: str) -> str | None:
+    """Return a share group's SHARE_START, or None if the user may not read it."""
+    if not await authorized.on_group(client, group, AclOperation.DESCRIBE_CONFIGS):
+        return None
+    found = await configs.readable(client, configs.ConfigOwnerType.GROUP, [group], [SHARE_START])
+    entry = found.get(group, {}).get(SHARE_START)
+    return entry.value if entry else None
 
 
 def _head(document: Data) -> Data:

@@ -42,7 +42,8 @@ LISTENER: Final = "store.listener"
 PROTOCOLS: Final = "listener.security.protocol.map"
 TIMEOUT_S: Final = 5.0
 WATCH_S: Final = 1.0
-"""The page of a missing key searches the history this long for its deletion."""
+"""The page of a missing key searches the history at most this long for its deletion."""
+LOOK_S: Final = 0.01
 KEYS: Final = 50
 VERSIONS: Final = 20
 LOCK_KEYS: Final = 20_000
@@ -326,16 +327,18 @@ async def history(visit: Visit, key: str) -> Data:
 async def _deletion(store: Store, key: bytes, revision: int) -> int | None:
     """Return the revision of a key's last deletion up to `revision`, where 0 is now.
 
-    Only a watch reports deletions, and it does not tell when it has reached the present.
+    Only a watch reports deletions. It has no event for reaching the present, so its revision is
+    checked every LOOK_S.
     """
     status, found = await store.status(), None
+    end = revision or status.revision
     with trio.move_on_after(WATCH_S), suppress(errors.Compacted):
         async with store.watch(key, after=status.compacted) as events:
-            async for event in events:
-                if 0 < revision < event.revision:
-                    break
-                if event.value is None:
-                    found = event.revision
+            while events.revision < end:
+                with trio.move_on_after(LOOK_S):
+                    event = await anext(events)
+                    if event.value is None and event.revision <= end:
+                        found = event.revision
     return found
 
 

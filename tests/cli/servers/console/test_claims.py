@@ -6,15 +6,17 @@ import pytest
 
 from cli.servers.console.routes import ViewRefused, url
 from cli.servers.console.views import forms
+from metadata.cluster.acls import AclOperation, AclResourceType
+from partitions.broker.security.audit import AuditLog
 from partitions.clients.kafka import ClientError, TopicPartition, offsets, topics
 from partitions.clients.tools.admin import delays
 from partitions.clients.tools.admin.queues.progress import RecordCounter
 from partitions.clients.tools.admin.queues.replay import Replay
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record
-from tests.cli.servers.console.kit import SMALL, done, opened
-from tests.cli.servers.console.subjects import begin_transaction, empty_queue, write
-from tests.cli.servers.web.kit import started
+from tests.cli.servers.console.kit import SMALL, allow, done, opened
+from tests.cli.servers.console.subjects import begin_transaction, busy_queue, empty_queue, write
+from tests.cli.servers.web.kit import SECURE, started
 from tests.kits.clients.admin import dead_letter
 
 RECORDS, FIRST = "/topics/t/records", TopicPartition("t", 0)
@@ -119,3 +121,15 @@ async def test_a_group_whose_leader_is_silent_gets_no_advice_for_commands(tab, m
     monkeypatch.setattr(offsets, "list_offsets", timed_out)
     page = (await tab.get("/groups/g")).text
     assert "REQUEST_TIMED_OUT" in page and "--timeout" not in page
+
+
+async def test_the_page_of_a_share_group_logs_no_refusal_for_its_reader(quiet, monkeypatch):
+    async with opened(started(SMALL | SECURE, nodes=1)) as tab:
+        await busy_queue(tab.client, "jobs", Record(value=b"bad"))
+        for kind in (AclResourceType.TOPIC, AclResourceType.GROUP):
+            await allow(tab.client, "alice", AclOperation.READ, kind, "jobs")
+        refusals = []
+        monkeypatch.setattr(AuditLog, "refused", lambda *given: refusals.append(given[2:]))
+        await tab.log_in("alice")
+        assert (await tab.data("/groups/jobs"))["group"]["start_anew"]["at"] is None
+        assert refusals == []

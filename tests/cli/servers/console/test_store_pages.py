@@ -1,8 +1,10 @@
 """The pages of the store, for a store in this process."""
 
+import math
 from dataclasses import replace
 
 import pytest
+import trio
 import trustme
 
 import metadata
@@ -79,6 +81,21 @@ async def test_keys_their_history_leases_and_locks(tab, store, monkeypatch):
         assert (lease["lease"], lease["key_count"]) == (str(held.lease.id), 1)
         for path in ("/store/locks", "/store/leases"):
             assert holder["lease"] in (await tab.get(path)).text
+
+
+async def test_the_search_for_a_deletion_ends_at_the_present(tab, store, monkeypatch):
+    monkeypatch.setattr(pages, "WATCH_S", math.inf)
+    await tab.post("/store/login", secret="open")
+    deletions = []
+    for _ in range(2):
+        deletions.append(await store.put("gone", "v") + 1)
+        await store.delete("gone")
+    await store.put("other", "v")
+    with trio.fail_after(120):
+        assert (await tab.data("/store/keys/never"))["deleted"] is None
+        assert (await tab.data("/store/keys/gone"))["deleted"] == deletions[1]
+        earlier = await tab.data(f"/store/keys/gone?revision={deletions[0]}")
+        assert earlier["deleted"] == deletions[0]
 
 
 async def test_keys_and_locks_are_sorted_over_all_their_pages(tab, store, monkeypatch):
