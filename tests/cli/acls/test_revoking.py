@@ -48,25 +48,36 @@ def test_denies_stay_unless_they_are_named(site):
 
 
 @pytest.mark.parametrize("is_open", [False, True])
-@pytest.mark.parametrize(
-    "given", [["DESCRIBE_CONFIGS cluster"], [], ["READ group:*"]], ids=["settings", "group", "id"]
-)
+@pytest.mark.parametrize("given", [["DESCRIBE_CONFIGS cluster"], []], ids=["settings", "topics"])
 def test_the_last_acl_of_a_resource_stays_if_that_would_be_open(site, is_open, given):
     site = site(settings=OPEN if is_open else {})
     site.allow("ALTER cluster", "READ topic:shared*", *given)
-    site.admin("acl create bob --produce own --produce shared.x")
+    site.admin("topic create shared.x other", "acl create bob --produce own --produce shared.x")
     result = site.user("acl delete bob")
     assert (result.code, of_bob(site)) == ((7, ["allow own"]) if is_open else (0, [])), result
+    assert site.denials() == []
     if is_open:
         assert "topic:own" in result.err
         site.admin("acl delete bob --produce own")
 
 
-def test_the_last_acl_stays_if_the_setting_is_unknown(site):
+def test_the_last_acl_is_deleted_and_named_if_the_setting_is_unknown(site):
     site = site()
     site.allow("ALTER cluster", "READ group:*", "WRITE transactional-id:*")
     site.admin("acl create bob --produce own")
-    assert (site.user("acl delete bob").code, of_bob(site)) == (7, ["allow own"])
+    result = site.user("acl delete bob")
+    assert (result.code, of_bob(site)) == (0, [])
+    assert "DESCRIBE_CONFIGS" in result.err and "topic:own" in result.err
+
+
+def test_a_broker_that_omits_the_setting_has_the_default(site, monkeypatch):
+    async def as_apache_kafka(*_):
+        return {}
+
+    site = site()
+    monkeypatch.setattr(revoking, "own_settings", as_apache_kafka)
+    site.admin("topic create other", "acl create bob --produce own", "acl delete bob")
+    assert of_bob(site) == []
 
 
 def test_a_name_with_allows_needs_a_choice(site):
