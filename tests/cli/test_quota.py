@@ -55,7 +55,10 @@ def test_what_is_no_limit(name: str, text: str) -> None:
         (["--user", "*", "producer_byte_rate=1"], "--user-default limits all"),
         (["--user", "User:*", "producer_byte_rate=1"], "--user-default limits all"),
         (["--user", "everybody", "producer_byte_rate=1"], "--user-default limits all"),
-        (["--user", "carol, alice", "producer_byte_rate=1"], "each needs a quota of its own"),
+        (
+            ["--user", "User:a,User:b", "producer_byte_rate=1"],
+            "each needs a quota of its own",
+        ),
         (["--client-id", "*", "producer_byte_rate=1"], "--client-id-default limits all"),
         (["--user", "Group:sales", "producer_byte_rate=1"], "is a group"),
     ],

@@ -52,6 +52,25 @@ def test_a_new_user_is_whom_acls_mean_and_a_stored_one_keeps_its_name(site):
     assert rows(site, "user list") == []
 
 
+def test_an_odd_name_is_stored_with_a_warning(site):
+    result = site.command("acl create 'Doe, Jo' --group 'bill*' --transactional-id 'bill*'")
+    assert result.code == 0 and "one name" in result.err and "no wildcard" in result.err
+    assert set(rows(site, "acl list", "principal", "name", "pattern")) == {
+        "User:Doe, Jo bill* literal"
+    }
+    result = site.command("quota set --user 'Doe, Jo' producer_byte_rate=2")
+    assert result.code == 0 and "one name" in result.err
+    assert rows(site, "quota list", "user") == ["Doe, Jo"]
+    assert "one name" not in site.command("acl create CN=a,OU=b --produce t").err
+
+
+@pytest.mark.parametrize("name", ["user:12", "users:12", "group:12"])
+def test_a_name_that_only_resembles_a_principal_is_kept(site, name):
+    assert rows(site, f"quota set --user {name} producer_byte_rate=2", "user") == [name]
+    site.admin(f"user create {name} --generate --iterations 4096")
+    assert rows(site, "user list", "user") == [name]
+
+
 def test_each_resource_gets_the_operations_that_it_has(site):
     line = "acl create alice --operation read --operation write --group g"
     assert "a group has no operation write" in site.command(line).err

@@ -21,7 +21,13 @@ from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism
 from partitions.clients.tools.errors import Denied
 from partitions.clients.tools.security import acls, quotas, revoking, users
 from partitions.clients.tools.security.collector import ignored_groups
-from partitions.clients.tools.security.typed_acls import EVERYBODY, typed_acl, typed_user
+from partitions.clients.tools.security.typed_acls import (
+    EVERYBODY,
+    acl_warnings,
+    name_warnings,
+    typed_acl,
+    typed_user,
+)
 from partitions.clients.tools.words import counted
 
 DEFAULT: Final = "(default)"
@@ -153,7 +159,7 @@ async def add_acl(visit: Visit) -> Done:
     text = f"The ACL for {acl.principal} is added."
     if exists:
         text = f"Nothing was changed: this ACL for {acl.principal} already exists."
-    for warning in await ignored_groups(visit.client, [acl.principal]):
+    for warning in [*acl_warnings([acl]), *await ignored_groups(visit.client, [acl.principal])]:
         text += f" {warning}."
     return Done(text, forms.next_page(visit, "/rules"))
 
@@ -218,7 +224,8 @@ async def set_quota(visit: Visit) -> Done:
     shown = quotas.shown(name, limit)
     if not await _alter(visit, name, limit):
         return Done(f"Nothing was changed: {name} already was {shown}.", url("/quotas"))
-    return Done(f"{name} is now {shown}.", url("/quotas"))
+    sentences = [f"{name} is now {shown}", *name_warnings(visit.text("user"))]
+    return Done(f"{'. '.join(sentences)}.", url("/quotas"))
 
 
 @routes.action("/quotas/delete", confirm="quota")

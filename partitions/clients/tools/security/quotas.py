@@ -94,8 +94,8 @@ def typed_owner(typed: QuotaOwner, default: str) -> QuotaOwner:
     from partitions.clients.tools.security.typed_acls import (
         EVERYBODY,
         require_one_name,
-        typed_principal,
         typed_user,
+        user_principal,
     )
 
     for kind, name in zip(KINDS.values(), typed, strict=True):
@@ -103,7 +103,7 @@ def typed_owner(typed: QuotaOwner, default: str) -> QuotaOwner:
             continue
         if name != name.strip() or not name.isprintable():
             raise Invalid(f"{name[:80]!r} has a space around it or an invisible character")
-        if name == "*" or (kind == "user" and typed_principal(name) == EVERYBODY):
+        if name == "*" or (kind == "user" and user_principal(name) == EVERYBODY):
             raise Invalid(
                 f"quotas have no wildcard: {default.format(kind)} limits all that have no quota of "
                 "their own"

@@ -1,11 +1,12 @@
 """Reads the principals and ACLs that a person has typed, for the commands and the console.
 
 Brokers store any text, as Kafka's do. An ACL that denies, but can match nothing, would look like a
-protection. So a slip either gives the ACL that was meant, or an error.
+protection. So a slip gives the ACL that was meant, or an error. A name that is odd, but possible,
+gets a warning.
 """
 
 import re
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from typing import Final
 
 from metadata.cluster.acls import (
@@ -84,10 +85,16 @@ def typed_principal(text: str) -> str:
     return USER_PREFIX + name
 
 
+def user_principal(text: str) -> str:
+    """Read a principal where only a user's name belongs. There, `user:12` is a name."""
+    is_name = ":" in text and not text.strip().startswith((USER_PREFIX, GROUP_PREFIX))
+    return typed_principal(USER_PREFIX + text if is_name else text)
+
+
 def typed_user(text: str) -> str:
     """Return the name of the one user whom a principal means. Raise Invalid for a group, and for
     everybody."""
-    principal = typed_principal(text)
+    principal = user_principal(text)
     if principal == EVERYBODY:
         raise Invalid(f"{text.strip()!r} means all users in ACLs: give the name of one user")
     if principal.startswith(GROUP_PREFIX):
@@ -116,16 +123,31 @@ def typed_name(text: str, of: str) -> str:
 
 
 def require_one_name(principal: str, what: str) -> None:
-    """Refuse a list of names, each of which would need `what`. A name with a comma needs its type,
-    unless it is a certificate's."""
-    first, *others = [each.strip().casefold() for each in principal.split(",")]
+    """Refuse a list such as `User:a,User:b`, each of whose names would need `what`."""
     types = (USER_PREFIX.casefold(), GROUP_PREFIX.casefold())
-    is_one = first.startswith(types) or "=" in first
-    if others and (not is_one or any(each.startswith(types) for each in others)):
-        raise Invalid(
-            f"{principal[:80]!r} looks like several names, and each needs {what} of its own. If "
-            f"the comma is part of one name, put {USER_PREFIX} before that"
-        )
+    if any(each.strip().casefold().startswith(types) for each in principal.split(",")[1:]):
+        raise Invalid(f"{principal[:80]!r} has several names, and each needs {what} of its own")
+
+
+def name_warnings(name: str) -> list[str]:
+    """Warn of a user or group that may be meant as a list. A certificate's subject is none."""
+    if "," not in name or "=" in name:
+        return []
+    return [f"{name[:80]!r} counts as one name, and not as a list"]
+
+
+def acl_warnings(some: Iterable[Acl]) -> list[str]:
+    """Warn of the names in ACLs that are possible, but probably match nothing."""
+    found = []
+    for acl in some:
+        found += name_warnings(acl.principal)
+        name = acl.resource_name
+        if (start := name.rstrip(WILDCARD)) not in ("", name):
+            found.append(
+                f"{WILDCARD} is no wildcard in {name[:80]!r}: to match all names that begin so, "
+                f"give {start[:80]!r} as a prefix"
+            )
+    return list(dict.fromkeys(found))
 
 
 def _resource_name(resource: AclResourceType, text: str, pattern: PatternType) -> str:
@@ -141,9 +163,4 @@ def _resource_name(resource: AclResourceType, text: str, pattern: PatternType) -
         # The prefixes `.` and `..` are no names themselves, but begin some.
         if fault := name_fault(name.replace(".", "_") if is_prefix else name):
             raise Invalid(f"no topic can be called {name[:80]!r}: a name {fault}")
-    elif name.endswith(WILDCARD) and not is_prefix:
-        raise Invalid(
-            f"{WILDCARD} is no wildcard in {name[:80]!r}: give {name.rstrip(WILDCARD)[:80]!r} as a "
-            f"prefix. If the name really has the {WILDCARD}, give the whole name as a prefix"
-        )
     return name

@@ -78,6 +78,7 @@ def console(folder, port, *options):
     """Its own address."""
     (clock := folder / "clock").write_text("0")
     words = ["console", "--listen", str(port), "--base-path", "/kafka", *options]
+    words += ["-X", "client.id=quorate-console"]
     process = subprocess.Popen([sys.executable, "-c", WITH_CLOCK, clock, *words], cwd=ROOT)
     url = f"http://127.0.0.1:{port}/kafka"
 
@@ -211,10 +212,8 @@ def test_a_waiting_record_is_found_by_its_key_and_marked_once_it_is_cancelled(sc
 
 def test_forms_for_access_say_what_they_have_not_done(scene, browser):
     browser.open(f"{scene.url}/rules?user=carol")
-    fill(browser, ".heading .primary", principal="carol, alice", name="orders")
+    fill(browser, ".heading .primary", principal="User:carol,User:alice", name="orders")
     refusal(browser, "several names")
-    fill(browser, ".heading .primary", resource="group", name="bill*")
-    refusal(browser, "as a prefix")
     for outcome in ("is added", "already exists"):
         fill(browser, ".heading .primary", permission="deny", name="orders")
         browser.wait_for(outcome, "#toast")
@@ -232,7 +231,7 @@ def test_forms_for_access_say_what_they_have_not_done(scene, browser):
     browser.open(f"{scene.url}/quotas")
     fill(browser, ".heading .primary", user="*", limit="1MB/s")
     refusal(browser, "no wildcard")
-    fill(browser, ".heading .primary", user="carol, alice", limit="1MB/s")
+    fill(browser, ".heading .primary", user="User:carol,User:alice", limit="1MB/s")
     refusal(browser, "several names")
     for outcome in ("is now 1MB/s", "already was 1MB/s"):
         fill(browser, ".heading .primary", user="User:dave", limit="1MB/s")
