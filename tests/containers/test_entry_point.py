@@ -118,7 +118,8 @@ def test_variables_from_the_time_of_zookeeper():
     )
     assert [each.address for each in found.settings.listeners] == [":9093", ":9092"]
     assert (found.node, found.cluster_id) == (5, "c2Vjb25kLWNsdXN0ZXItaQ")
-    assert found.warnings[0].endswith("KAFKA_METRIC_REPORTERS, KAFKA_ZOOKEEPER_CONNECT")
+    assert found.warnings[0].endswith("in quorate: KAFKA_ZOOKEEPER_CONNECT")
+    assert found.settings.warnings[0].startswith("metric.reporters has no effect")
     assert "a cluster of its own" in found.warnings[1]
 
 
