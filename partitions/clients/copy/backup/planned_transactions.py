@@ -4,6 +4,7 @@ The cut is that of the recovery point `lower`, or a time between that and the po
 """
 
 from collections.abc import Iterable, Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
 from partitions.clients.copy.backup import layout
@@ -36,6 +37,8 @@ CLOCK_ERROR_MS: Final = 60_000
 """The times of one transaction's markers are taken to differ by less, unless one is delayed."""
 DELAY_MS_MAX: Final = 3_600_000
 """The other markers of a transaction are looked for until this long before a delayed one."""
+QUIET_MS: Final = 1000
+"""A point before 0.14.0 counts as whole if no transaction was open, or had written this lately."""
 NOTHING: Final = Selection({}, {})
 
 
@@ -128,13 +131,36 @@ class _Cut:
         assert self._upper.cut is not None
         if not self._upper.cut.has_markers:
             return NOTHING
-        parts = {at: await self._parts(at) for at in self._stored}
+        spans = {
+            at: OffsetSpan(max(own.held.start, self._before.cut(at).stable), own.held.end)
+            for at, own in self._partitions.items()
+            # Otherwise the topic is restored from an older point.
+            if at in self._after.spans
+        }
+        if any((await self._in_batches(spans, is_recorded=True)).values()):
+            raise InDoubt(Doubt.UNMARKED)
+        parts = {at: await self._parts(at, spans.get(at)) for at in self._stored}
         self._check_searched(has_parts=any(parts.values()))
         commits = await self._commits()
         await self._add_earlier_markers(parts, [placed for _, placed in commits or ()])
         if commits is None and self._may_lack_commits(parts.values()):
             raise InDoubt(Doubt.NO_COMMITS if not self._after.log else Doubt.COMPACTED)
         return select({at: each.end for at, each in self._all.items()}, parts, commits or ())
+
+    async def _in_batches(
+        self,
+        spans: Mapping[SourcePartition, OffsetSpan],
+        *,
+        is_recorded: bool = False,
+        since_ms: int = -1,
+    ) -> dict[SourcePartition, list[TransactionPart]]:
+        read = partial(StoredParts.in_batches, is_recorded=is_recorded, since_ms=since_ms)
+        works = {
+            at: partial(read, self._stored[at], span, self._partitions[at].end, self._time_ms)
+            for at, span in spans.items()
+            if at in self._stored and span.start < span.end
+        }
+        return dict(zip(works, await self._backup.repository.each(works.values()), strict=True))
 
     def _placed(
         self, part: TransactionPart, before: PartitionCut, after: PartitionCut
@@ -145,17 +171,12 @@ class _Cut:
         is_due = marker.offset < before.due or (is_in_time and marker.offset < after.due)
         return PlacedPart(part, marker, is_due, is_due or marker.offset < after.whole)
 
-    async def _parts(self, at: SourcePartition) -> list[PlacedPart]:
+    async def _parts(self, at: SourcePartition, span: OffsetSpan | None) -> list[PlacedPart]:
         """Return the parts of a partition that may decide something. Of a long interval between two
         points, that is a small share."""
         own, before, after = self._partitions[at], self._before.cut(at), self._after.cut(at)
-        if at not in self._after.spans:  # The topic is restored from an older point.
+        if span is None or span.start >= span.end:
             return []
-        span = OffsetSpan(max(own.held.start, before.stable), own.held.end)
-        if span.start >= span.end:
-            return []
-        if await self._stored[at].in_batches(span, own.end, self._time_ms, is_recorded=True):
-            raise InDoubt(Doubt.UNMARKED)
         last_due: dict[int, PlacedPart] = {}
         found: list[PlacedPart] = []
         late: dict[int, list[int]] = {}
@@ -288,16 +309,22 @@ class _Cut:
         lower, upper, backup = self._lower, self._upper, self._backup
         indexes = range(lower.index - 1, -1, -1) if lower else ()
         previous = _Ends(await backup.first_intact(indexes, lambda damage: None))
+        spans = {
+            at: OffsetSpan(max(own.held.start, previous.end(at)), own.held.end)
+            for at, own in self._partitions.items()
+        }
+        ids = {at.topic_id for at in self._all}
+        was_open = any(topic.watermarks for topic in upper.description.topics if topic.id in ids)
+        may_be_quiet = self._is_point and upper.has_transactions is None and not was_open
+        since_ms = self._time_ms - QUIET_MS if may_be_quiet else -1
         restored, others = set[tuple[int, int]](), set[tuple[int, int]]()
-        for at, stored in self._stored.items():
-            own = self._partitions[at]
-            span = OffsetSpan(max(own.held.start, previous.end(at)), own.held.end)
-            for part in await stored.in_batches(span, own.end, self._time_ms):
-                (restored if part.start < own.end else others).add((part.producer, part.epoch))
+        for at, parts in (await self._in_batches(spans, since_ms=since_ms)).items():
+            for part in parts:
+                side = restored if part.start < self._partitions[at].end else others
+                side.add((part.producer, part.epoch))
         if not restored:
             return False
-        ids = {at.topic_id for at in self._all}
-        if any(topic.watermarks for topic in upper.description.topics if topic.id in ids):
+        if was_open:
             return True
         offsets = _offsets(upper, self._all)
         if not self._is_point:

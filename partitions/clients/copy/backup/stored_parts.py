@@ -1,6 +1,6 @@
 """Reads from a backup which transactions a range of a partition has."""
 
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping
 from functools import partial
 from typing import Final
 
@@ -86,18 +86,41 @@ class StoredParts:
         return sorted(found.values(), key=lambda part: part.start)
 
     async def in_batches(
-        self, span: OffsetSpan, cut: int, time_ms: int, *, is_recorded: bool = False
+        self,
+        span: OffsetSpan,
+        cut: int,
+        time_ms: int,
+        *,
+        is_recorded: bool = False,
+        since_ms: int = -1,
     ) -> list[TransactionPart]:
         """Return the parts that the batches themselves show, in the segments of `span` that are
-        near the offset `cut` or the time. With `is_recorded`, those with parts are passed over."""
-        found: list[TransactionPart] = []
-        for segment in _near(cover(self._segments, span.start, span.end), cut, time_ms):
-            if not (is_recorded and segment.has_parts):
-                read = await read_segment(self._repository, segment, span.start, span.end)
-                if isinstance(read, CopyChunk):  # The copier reports damage.
-                    found += chunk_of(read.batches, read.start, min(read.end, cut)).parts
-                    found += chunk_of(read.batches, max(read.start, cut), read.end).parts
-        return [part for part in found if part.start < part.end]
+        near the offset `cut` or the time. With `is_recorded`, those with parts are passed over.
+
+        Most partitions have no transactions. So the segments next to the cut are read first, and
+        others only if there is a sign of one. None is read if those are older than `since_ms`.
+        """
+
+        async def parts_in(segment: BackupSegment) -> list[TransactionPart]:
+            if is_recorded and segment.has_parts:
+                return []
+            read = await read_segment(self._repository, segment, span.start, span.end)
+            if not isinstance(read, CopyChunk):  # The copier reports damage.
+                return []
+            sides = (read.start, min(read.end, cut)), (max(read.start, cut), read.end)
+            parts = [part for side in sides for part in chunk_of(read.batches, *side).parts]
+            return [part for part in parts if part.start < part.end]
+
+        chain = partial(cover, self._segments, span.start, span.end)
+        nearest = _next_to(chain(), cut)
+        if all(segment.latest_ms < since_ms for segment in nearest):
+            return []
+        found = [part for segment in nearest for part in await parts_in(segment)]
+        if found or any(segment.has_parts for segment in chain()):
+            for segment in chain():
+                if segment.size and _is_near(segment, time_ms) and segment not in nearest:
+                    found += await parts_in(segment)
+        return found
 
     async def _read(self, segments: list[BackupSegment]) -> list[list[TransactionPart]]:
         async def read(segment: BackupSegment) -> list[TransactionPart]:
@@ -109,18 +132,16 @@ class StoredParts:
             raise InDoubt(Doubt.UNMARKED) from error
 
 
-def _near(segments: Iterable[BackupSegment], cut: int, time_ms: int) -> Iterator[BackupSegment]:
-    """Yield the segments with records of about that time, and the ones next to the offset `cut`."""
-    before, is_first_after = None, True
+def _next_to(segments: Iterable[BackupSegment], cut: int) -> list[BackupSegment]:
+    """Return the segments with the last records before the offset `cut`, and the first after it."""
+    before: list[BackupSegment] = []
     for each in segments:
-        if not each.size:
-            continue
-        is_near = each.oldest_ms - TRANSACTION_MS <= time_ms <= each.latest_ms + TRANSACTION_MS
-        if is_near or (each.end > cut and is_first_after):
-            yield each
-        if each.end > cut:
-            is_first_after = False
-        else:
-            before = None if is_near else each
-    if before:
-        yield before
+        if each.size and each.end > cut:
+            return [each] if each.start < cut else [*before, each]
+        if each.size:
+            before = [each]
+    return before
+
+
+def _is_near(segment: BackupSegment, time_ms: int) -> bool:
+    return segment.oldest_ms - TRANSACTION_MS <= time_ms <= segment.latest_ms + TRANSACTION_MS

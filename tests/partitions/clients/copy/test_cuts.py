@@ -9,7 +9,8 @@ import pytest
 from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.bank_backups import BankBackups
 from partitions.broker.coordinators.transactions import markers
-from partitions.clients.copy.backup import pruning, verification
+from partitions.clients.copy import copier
+from partitions.clients.copy.backup import pruning, stored_parts, verification
 from partitions.clients.copy.backup.stored_parts import StoredParts
 from partitions.clients.copy.backup.whole_transactions import Doubt
 from partitions.clients.copy.cluster import commit_bounds, uncommitted
@@ -227,10 +228,54 @@ def test_the_points_of_earlier_releases_are_in_doubt_only_near_transactions():
         teller, times = await two_transfers(site, 2, back_up_as_earlier_releases)
         assert await teller.restored(times[0]) is Doubt.UNRECORDED
         assert teller.found == ([b"1"], [])
+        assert await teller.restored() == BOTH, "the producer had stopped"
+        await teller.transfer()
+        await back_up_as_earlier_releases(site)
         assert await teller.restored() is Doubt.UNRECORDED
         await back_up_as_earlier_releases(site)
-        assert await teller.restored() == BOTH
+        assert (await teller.restored())[2] == 3
 
+    tell(story, settings=SETTINGS)
+
+
+def test_an_earlier_releases_point_is_in_doubt_if_a_transaction_was_open():
+    async def story(site):
+        teller = await Teller(site, 2).start()
+        await teller.transfer()
+        await teller.begin()
+        await teller.moment()
+        await back_up_as_earlier_releases(site)
+        assert await teller.restored() is Doubt.UNRECORDED
+
+    tell(story, settings=SETTINGS)
+
+
+@pytest.mark.parametrize("back_up", [Site.backup, back_up_as_earlier_releases])
+def test_planning_does_not_read_a_topic_without_transactions_through(monkeypatch, back_up):
+    read_segment, starts = stored_parts.read_segment, []
+
+    def counted(repository, segment, *span):
+        starts.append(segment.start)
+        return read_segment(repository, segment, *span)
+
+    async def story(site):
+        teller = await Teller(site, 2).start()
+        await teller.transfer()
+        await site.topic("plain")
+        await back_up(site)
+        times = []
+        for _ in range(8):
+            await site.write("plain", bytes(3000))
+            times.append(await teller.moment())
+        await back_up(site)
+        assert len([key for key in site.keys("records") if key.endswith(".log")]) > 8
+        assert not (await site.restore(topics={"plain": "all"})).differences
+        assert starts == []
+        assert not (await site.restore(topics={"plain": "half"}, time_ms=times[3])).differences
+        assert starts == [3, 4]
+
+    monkeypatch.setattr(copier, "READ_BYTES", 2000)
+    monkeypatch.setattr(stored_parts, "read_segment", counted)
     tell(story, settings=SETTINGS)
 
 
