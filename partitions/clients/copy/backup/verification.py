@@ -3,6 +3,7 @@ point lacks."""
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from math import inf
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -19,6 +20,7 @@ from partitions.clients.copy.findings import CopyFinding, CopyOutcome, sentences
 from partitions.clients.copy.model import (
     BackupDamaged,
     ClusterDescription,
+    CopyChunk,
     CopyFault,
     CopyFaultCause,
     CopyFaultKind,
@@ -29,6 +31,7 @@ from partitions.clients.copy.model import (
 )
 from partitions.clients.copy.pace import CopyPace
 from partitions.clients.copy.phases import Phase
+from partitions.protocol.records import HEADER_BYTES, parse_header
 
 BATCH: Final = 1000
 _GAPS: Final = (CopyFaultKind.OVERTAKEN, CopyFaultKind.PURGED)
@@ -191,6 +194,9 @@ class _Needs:
         self.spans: dict[_Copy, list[OffsetSpan]] = {}
         """The latest ranges of each copy. `pack` moves the others to `_packed_spans`."""
         self._packed_spans: dict[_Copy, PackedList[OffsetSpan]] = {}
+        self.recorded: dict[_Copy, int] = {}
+        """The offset from which a copy's segments are known to have a list of any transactions."""
+        self._number = 0
         self.names: dict[str, str] = {}
         self.files = repository.packed(BackupFile)
         self.new_files: list[BackupFile] = []
@@ -209,8 +215,16 @@ class _Needs:
             self.missed += [each for each in point.faults if each.kind is CopyFaultKind.OVERTAKEN]
         known = before.files if before else {}
         self.new_files += [file for name, file in point.files.items() if known.get(name) != file]
+        # A cycle without a point may have been that of a release which wrote no lists.
+        last_number, self._number = self._number, layout.number_of(key)
+        is_recorded = point.has_transactions is not None and self._number == last_number + 1
+        if not is_recorded:
+            self.recorded.clear()
         for topic, partition, copy, span in point.partitions():
             self.names[topic.id] = topic.name
+            if point.has_transactions is not None:
+                start = span.start if is_recorded and before is None else span.end
+                self.recorded.setdefault((partition, copy.generation), start)
             if span.start < span.end:
                 spans = self.spans.setdefault((partition, copy.generation), [])
                 if spans and spans[-1].start <= span.start <= spans[-1].end:
@@ -269,6 +283,12 @@ def _within(segments: Iterable[BackupSegment], spans: list[OffsetSpan]) -> Itera
             yield segment
 
 
+def _begins_with_transaction(read: CopyChunk | CopyFaultCause) -> bool:
+    if isinstance(read, CopyFaultCause) or len(read.batches) < HEADER_BYTES:
+        return False
+    return parse_header(read.batches, 0).transactional
+
+
 class _Reader:
     """Reads the objects of a backup to verify it, and records which are missing or damaged."""
 
@@ -291,7 +311,8 @@ class _Reader:
         for copy in needs.spans:
             segments = await self._repository.segments(layout.folder_of(*copy))
             for some in batched(_within(segments, _joined(needs.spans_of(copy))), BATCH):
-                causes = await self._repository.each(partial(self._check, each) for each in some)
+                check = partial(self._check, recorded_from=needs.recorded.get(copy, inf))
+                causes = await self._repository.each(partial(check, each) for each in some)
                 self.lost += [(copy, cause) for cause in causes if cause]
             phase.advance()
         phase.begin("verifying the files of users and of the key-value store", len(needs.files))
@@ -305,14 +326,16 @@ class _Reader:
             else:
                 self.sealed = data if file.is_encrypted else self.sealed
 
-    async def _check(self, segment: BackupSegment) -> CopyFaultCause | None:
+    async def _check(self, segment: BackupSegment, recorded_from: float) -> CopyFaultCause | None:
         read = await read_segment(self._repository, segment, segment.start, segment.end)
         self.objects += bool(segment.key)
         self.bytes += segment.size
         self._on_progress(self.bytes)
         cause = read if isinstance(read, CopyFaultCause) else None
+        # Only the first batch counts, because parsing all would take longer than reading them.
+        needs_parts = segment.start >= recorded_from and _begins_with_transaction(read)
         del read
-        if segment.has_parts and cause is None:
+        if (segment.has_parts or needs_parts) and cause is None:
             try:
                 await self._repository.parts(segment)
             except BackupDamaged as error:
