@@ -7,10 +7,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from metadata.cluster.acls import AclOperation
 from partitions.clients.copy.backup import layout
 from partitions.clients.copy.backup.layout import BackupFile, CommitCut, PartitionCut, RecoveryPoint
 from partitions.clients.copy.backup.points import positions_of
 from partitions.clients.copy.backup.repository import Repository, cover
+from partitions.clients.copy.backup.stored_parts import TRANSACTION_MS
 from partitions.clients.copy.cluster import uncommitted
 from partitions.clients.copy.cluster.commit_bounds import EndPasses, may_have_offsets
 from partitions.clients.copy.cluster.source import ClusterSource
@@ -24,19 +26,24 @@ from partitions.clients.copy.model import (
     SourcePartition,
     TransactionPart,
 )
-from partitions.clients.kafka import TopicPartition
+from partitions.clients.copy.pace import CopyPace
+from partitions.clients.kafka import ClientError, TopicPartition, authorized
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 
 COMMITS: Final = "commits"
 """The key in `RecoveryPoint.files` of the offsets that transactions have committed."""
 CLOCK_ERROR_MS: Final = 500
 """A commit this long before a description, by its broker's clock, may have been during it."""
+WHOLE_LOG_BYTES_MAX: Final = 4 * 1024 * 1024
+"""If `__consumer_offsets` cannot be continued and is larger, it is only read from shortly before
+the previous point. Its older commits only matter for times before the first point."""
 
 
 class CutRecorder:
     """Follows the transactions in what one backup process copies."""
 
-    def __init__(self, source: ClusterSource, repository: Repository) -> None:
+    def __init__(self, source: ClusterSource, repository: Repository, pace: CopyPace) -> None:
+        self._pace = pace
         self._source = source
         self._repository = repository
         self._has_markers = False
@@ -46,6 +53,8 @@ class CutRecorder:
         self._base: RecoveryPoint | None = None
         self._passes: EndPasses | None = None
         self._commits: LoggedCommits | None = None
+        self._is_log_continued = False
+        self._is_log_large = False
 
     def expect(self, base: RecoveryPoint | None) -> None:
         """Prepare the source for the description of a cycle that continues the point `base`."""
@@ -120,7 +129,7 @@ class CutRecorder:
             for at, marker in self._last_markers.items()
         )
         is_busy |= any(each.markers for each in partitions.values())
-        is_continued = bool(_log_to_continue(self._base))
+        is_continued = self._is_log_continued
         cut = CommitCut(partitions, log, began_ms, self._has_markers, is_busy, is_continued)
         if is_busy and not log and await self._may_lack_first_offsets(point.description):
             cut = replace(cut, may_lack_first_offsets=True)
@@ -166,7 +175,9 @@ class CutRecorder:
                 if wanted := self._unmarked.pop(at, set()) - kept.keys():
                     starts[named], producers[named] = span.end, wanted
         if starts:
-            found = await uncommitted.next_markers(self._source.client, starts, producers)
+            found = await uncommitted.next_markers(
+                self._source.client, starts, producers, self._pace.pay
+            )
             known |= {named: known.get(named, {}) | own for named, own in found.items()}
         return known
 
@@ -176,15 +187,57 @@ class CutRecorder:
             return None
         if not passes.watermarks.keys() >= set(partitions):
             return None
-        log = _log_to_continue(self._base)
-        starts = {
-            at: min(log[at.partition].stable, passes.stable[at]) if at.partition in log else 0
-            for at in partitions
-        }
+        # Asking first keeps denials out of the brokers' logs.
+        client = self._source.client
+        try:
+            if not await authorized.on_topic(client, CONSUMER_OFFSETS, AclOperation.READ):
+                return None
+        except ClientError:
+            return None
+        self._source.phase.begin("reading the offsets that transactions have committed")
         topic_ids = {topic.name: topic.id for topic in description.topics}
-        return await uncommitted.read_commits(
-            self._source.client, starts, passes.watermarks, topic_ids
+        read = partial(
+            uncommitted.read_commits, client, watermarks=passes.watermarks, topic_ids=topic_ids
         )
+        stable = {at: passes.stable[at] for at in partitions}
+        self._is_log_continued = True
+        if log := _log_to_continue(self._base):
+            starts = {
+                at: min(log[at.partition].stable, end) if at.partition in log else 0
+                for at, end in stable.items()
+            }
+            return await read(starts, on_bytes=self._pace.pay)
+        if not self._is_log_large:
+            try:
+                commits = await read(dict.fromkeys(stable, 0), on_bytes=_bounded(self._pace))
+            except _LogTooLarge:
+                self._is_log_large = True
+            else:
+                self._is_log_continued = False
+                return commits
+        times = [
+            self._source.began_ms,
+            (self._base.description if self._base else description).taken_ms,
+        ]
+        recent = await uncommitted.starts_at(client, min(times) - TRANSACTION_MS, stable)
+        return await read(recent, on_bytes=self._pace.pay) if recent else None
+
+
+class _LogTooLarge(Exception):
+    pass
+
+
+def _bounded(pace: CopyPace) -> uncommitted.OnBytes:
+    total = 0
+
+    async def on_bytes(size: int) -> None:
+        nonlocal total
+        total += size
+        await pace.pay(size)
+        if total > WHOLE_LOG_BYTES_MAX:
+            raise _LogTooLarge
+
+    return on_bytes
 
 
 def _log_to_continue(base: RecoveryPoint | None) -> Mapping[int, PartitionCut]:

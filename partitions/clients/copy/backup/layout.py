@@ -152,7 +152,7 @@ class CommitCut(Struct, frozen=True):
     is_busy: bool
     """Whether a transaction may have committed since `began_ms`."""
     is_log_continued: bool = False
-    """Whether `__consumer_offsets` was read from where an earlier point had stopped."""
+    """Whether `__consumer_offsets` was only read from about the previous point on."""
     may_lack_first_offsets: bool = False
     """Whether a point without `log` and without offsets may have missed a group's first commit."""
 

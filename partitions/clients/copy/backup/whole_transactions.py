@@ -36,7 +36,10 @@ class Doubt(StrEnum):
     )
     UNMARKED = "the backup lacks some of their commit markers"
     UNSEARCHED = "the backup could not see all that had committed in a partition"
-    NO_COMMITS = "the backup could not read __consumer_offsets, which takes READ on that topic"
+    NO_COMMITS = (
+        "the backup could not read their commits of offsets, which takes READ on "
+        "__consumer_offsets, and DESCRIBE on the transactional ids"
+    )
     COMPACTED = "the groups' offsets of that time were compacted, or are not in the backup"
     CLOCKS = "the brokers' clocks differed too much"
 

@@ -73,7 +73,7 @@ class BackupWriter(Copier):
         )
         target.phase = source.phase
         target.gaps.measure_bytes = source.measure_bytes
-        self._cuts = target.cuts = CutRecorder(source, target.repository)
+        self._cuts = target.cuts = CutRecorder(source, target.repository, self._pace)
         self.target = target
         self._cluster = source
         self._cluster_id = cluster_id

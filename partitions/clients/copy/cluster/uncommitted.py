@@ -2,7 +2,7 @@
 that it has copied, and the offsets that transactions have committed in `__consumer_offsets`."""
 
 from collections import deque
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
@@ -18,7 +18,14 @@ from partitions.clients.copy.model import (
     LoggedCommits,
     TransactionPart,
 )
-from partitions.clients.kafka import Client, ClientError, TopicPartition, offsets, transactions
+from partitions.clients.kafka import (
+    Client,
+    ClientError,
+    TopicPartition,
+    offsets,
+    results,
+    transactions,
+)
 from partitions.clients.kafka.read_ends import MARKERS_S, SCAN_BYTES
 from partitions.clients.kafka.records import fetch_all
 from partitions.protocol.errors import KafkaError
@@ -32,26 +39,32 @@ _OFFSET_KEYS: Final = b"\0\0", b"\0\1"
 _PAUSE_S: Final = 0.05
 _EMPTY_FETCHES_MAX: Final = 20
 Visit = Callable[[TopicPartition, BatchHeader, memoryview], object]
+OnBytes = Callable[[int], Awaitable[None]]
+"""A function of this type gets the size of each fetch. It may wait, or raise to end the read."""
 
 
 async def _scan(
     client: Client,
     positions: Ends,
     visit: Visit,
+    on_bytes: OnBytes,
     is_wanted: Callable[[TopicPartition], object] = lambda partition: True,
 ) -> bool:
     """Visit the batches from `positions`, which advance, up to the present high watermarks. Return
     whether each partition was read that far, or until it was no longer wanted."""
     stops, empty_fetches = await latest_offsets(client, filter(is_wanted, positions)), 0
     while asked := {p: positions[p] for p in stops if positions[p] < stops[p] and is_wanted(p)}:
+        size = 0
         for at, part in (await fetch_all(client, asked, SCAN_BYTES, committed=False)).items():
             if isinstance(part, ClientError):
                 del stops[at]
                 continue
+            size += len(part.records or b"")
             for header, batch in split_batches(whole(part.records or b"")):
                 if header.next_offset > positions[at]:
                     visit(at, header, batch)
                     positions[at] = header.next_offset
+        await on_bytes(size)
         if all(positions[at] == before for at, before in asked.items()):
             empty_fetches += 1  # A client that is over its quota gets nothing.
             if empty_fetches == _EMPTY_FETCHES_MAX:
@@ -61,7 +74,10 @@ async def _scan(
 
 
 async def next_markers(
-    client: Client, starts: Ends, producers: Mapping[TopicPartition, Collection[int]]
+    client: Client,
+    starts: Ends,
+    producers: Mapping[TopicPartition, Collection[int]],
+    on_bytes: OnBytes,
 ) -> dict[TopicPartition, dict[int, CommitMarker]]:
     """Return the first marker from `starts` on of each of these producers, by its id. One is left
     out if it cannot be read."""
@@ -75,12 +91,23 @@ async def next_markers(
                 found[at][header.producer_id] = marker
 
     with suppress(ClientError, KafkaError):
-        await _scan(client, dict(starts), visit, waiting.get)
+        await _scan(client, dict(starts), visit, on_bytes, waiting.get)
     return found
 
 
+async def starts_at(client: Client, time_ms: int, stable: Ends) -> Ends | None:
+    """Return the partitions' offsets at this time, at most `stable`, or None if one is unknown."""
+    with suppress(ClientError):
+        found = results(await offsets.list_offsets(client, dict.fromkeys(stable, time_ms)))
+        return {
+            at: min(found[at].offset, end) if found[at].offset >= 0 else end
+            for at, end in stable.items()
+        }
+    return None
+
+
 async def read_commits(
-    client: Client, starts: Ends, watermarks: Ends, topic_ids: Mapping[str, str]
+    client: Client, starts: Ends, watermarks: Ends, topic_ids: Mapping[str, str], on_bytes: OnBytes
 ) -> LoggedCommits | None:
     """Read `__consumer_offsets` from `starts`, until each transaction below `watermarks` has its
     marker or is known to be undecided. Return None if that fails.
@@ -94,13 +121,13 @@ async def read_commits(
             if isinstance(start, ClientError):
                 return None
             log.skip_to(at, start.offset)
-        if not await _scan(client, log.positions, log.take):
+        if not await _scan(client, log.positions, log.take, on_bytes):
             return None
         until_s = client.network.now_s() + MARKERS_S
         while producers := log.undecided_below(watermarks):
             states = await transactions.states_of(client, producers)
             # A state may be that of the producer's next transaction. Then the marker is written.
-            if not await _scan(client, log.positions, log.take, log.is_open_in):
+            if not await _scan(client, log.positions, log.take, on_bytes, log.is_open_in):
                 return None
             left = log.undecided_below(watermarks)
             if all(states.get(each) not in (None, transactions.COMMITTING) for each in left):
@@ -132,6 +159,8 @@ class _OffsetsLog:
     _open: dict[TopicPartition, dict[int, list[_Batch]]] = field(default_factory=dict)
     _keys: dict[bytes, record_keys.OffsetKey] = field(default_factory=dict)
     """The keys that a transaction has written, without their type."""
+    _groups: dict[TopicPartition, set[bytes]] = field(default_factory=dict)
+    """The groups of those keys that are in wanted topics, encoded like the start of a key."""
     _records: deque[tuple[_Batch, bytes, bytes | None]] = field(
         default_factory=lambda: deque(maxlen=COMMITS_MAX)
     )
@@ -161,7 +190,9 @@ class _OffsetsLog:
             for batch in self._open.get(at, {}).pop(producer, ()):
                 batch.part = replace(batch.part, marker=marker)
             return
-        if not header.records_count or not (header.transactional or self._keys):
+        if not header.records_count or not (
+            header.transactional or self._may_change(at, header, data)
+        ):
             return
         part = TransactionPart(producer, header.producer_epoch, offset, header.next_offset, time_ms)
         batch = _Batch(at.partition, part, self._gaps.get(at, 0))
@@ -176,6 +207,14 @@ class _OffsetsLog:
                     self._keys[key] = decode_data(record_keys.OffsetKey, 0, record.key)
                 if key in self._keys and self._keys[key].topic in self.topic_ids:
                     self._records.append((batch, key, record.value))
+                    self._groups.setdefault(at, set()).add(key[: 2 + int.from_bytes(key[:2])])
+
+    def _may_change(self, at: TopicPartition, header: BatchHeader, data: memoryview) -> bool:
+        """Tell without decoding whether a batch may change an offset of a transaction."""
+        groups = self._groups.get(at)
+        if not groups or header.codec:
+            return bool(groups)
+        return any(map(bytes(data).__contains__, groups))
 
     def commits(self) -> LoggedCommits:
         is_truncated = len(self._records) == self._records.maxlen

@@ -8,17 +8,20 @@ import pytest
 
 from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.bank_backups import BankBackups
+from metadata.cluster.acls import AclOperation
 from partitions.broker.coordinators.transactions import markers
 from partitions.clients.copy import copier
-from partitions.clients.copy.backup import pruning, stored_parts, verification
+from partitions.clients.copy.backup import commit_cuts, layout, pruning, stored_parts, verification
 from partitions.clients.copy.backup.stored_parts import StoredParts
 from partitions.clients.copy.backup.whole_transactions import Doubt
 from partitions.clients.copy.cluster import commit_bounds, uncommitted
-from partitions.clients.kafka import TopicPartition, offsets
+from partitions.clients.copy.pace import CopyPace
+from partitions.clients.kafka import CONTROLLER, TopicPartition, offsets
+from partitions.protocol import wire
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 from partitions.testing.logs import quiet_logs
 from partitions.testing.transactions import SimCommitter
-from tests.kits.clients.copies import SECOND_US, Site, committed, tell, values
+from tests.kits.clients.copies import ACLS, SECOND_US, Site, committed, tell, values
 
 SETTINGS = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
 NONE, FIRST, BOTH = ([], [], 0), ([b"1"], [b"1"], 1), ([b"1", b"2"], [b"1", b"2"], 2)
@@ -329,6 +332,92 @@ def test_without_the_log_of_offsets_a_first_commit_is_not_missed(monkeypatch, co
     tell(story, settings=SETTINGS)
 
 
+@pytest.fixture
+def log_reads(monkeypatch):
+    """The offsets of the batches that backups have read in `__consumer_offsets`."""
+    take, found = uncommitted._OffsetsLog.take, []
+
+    def noted(self, at, header, data):
+        found.append(header.base_offset)
+        take(self, at, header, data)
+
+    monkeypatch.setattr(uncommitted._OffsetsLog, "take", noted)
+    return found
+
+
+def test_a_large_log_of_offsets_is_not_read_from_its_start(monkeypatch, log_reads):
+    async def story(site):
+        teller = await Teller(site, 2).start()
+        for number in range(30):
+            await offsets.commit(site.old, "plain", {TopicPartition("orders", 0): number % 3})
+        await site.sleep(10 * SECOND_US)
+        await teller.transfer()
+        early = await teller.moment()
+        await site.backup()
+        assert 20 not in log_reads and log_reads[-1] > 30
+        assert await teller.restored(early) is Doubt.COMPACTED
+        assert await teller.restored() == FIRST
+        await teller.transfer()
+        between = await teller.moment()
+        await teller.transfer()
+        await site.backup()
+        assert await teller.restored(between) == BOTH
+
+    monkeypatch.setattr(commit_cuts, "WHOLE_LOG_BYTES_MAX", 500)
+    monkeypatch.setattr(commit_cuts, "TRANSACTION_MS", 5000)
+    monkeypatch.setattr(uncommitted, "SCAN_BYTES", 300)
+    tell(story, settings=SETTINGS)
+
+
+def test_the_log_of_offsets_counts_for_the_rate(monkeypatch):
+    sizes = []
+
+    async def pay(self, size):
+        sizes.append(size)
+
+    async def story(site):
+        await (await Teller(site, 2).start()).transfer()
+        assert (await site.backup()).bytes < sum(sizes)
+
+    monkeypatch.setattr(CopyPace, "pay", pay)
+    tell(story, settings=SETTINGS)
+
+
+def test_only_the_commits_of_groups_with_transactions_are_decoded(monkeypatch):
+    iter_records, decoded = uncommitted.iter_records, []
+
+    def noted(data, **options):
+        decoded.append(bytes(data))
+        return iter_records(data, **options)
+
+    async def story(site):
+        teller = await Teller(site, 2).start()
+        await teller.transfer()
+        for group in ("plain", "g"):
+            await offsets.commit(site.old, group, {TopicPartition("orders", 0): 3})
+        await site.backup()
+        assert await teller.restored() == ([b"1"], [b"1"], 3)
+        assert decoded and not any(b"plain" in each for each in decoded)
+
+    monkeypatch.setattr(uncommitted, "iter_records", noted)
+    tell(story, settings=SETTINGS)
+
+
+def test_a_user_who_may_not_read_the_log_of_offsets_does_not_try(monkeypatch):
+    async def story(site):
+        await (await Teller(site, 2).start()).transfer()
+        acl = wire.create_acls.AclCreation(
+            resource_type=2, resource_name=CONSUMER_OFFSETS, resource_pattern_type=3,
+            principal="User:*", host="*", operation=AclOperation.DESCRIBE, permission_type=3,
+        )  # fmt: skip
+        await site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
+        await site.sleep(SECOND_US)
+        assert (await site.backup()).is_finished
+
+    monkeypatch.setattr(uncommitted, "fetch_all", None)
+    tell(story, settings=SETTINGS | ACLS | {"allow.everyone.if.no.acl.found": "true"})
+
+
 def test_a_time_whose_offsets_were_compacted_is_in_doubt(monkeypatch):
     take, removed = uncommitted._OffsetsLog.take, []
 
@@ -358,7 +447,23 @@ def test_a_damaged_list_of_transactions_is_a_doubt(is_lost):
         else:
             site.bucket.objects[parts] = site.bucket.objects[parts.replace(".json.gz", ".log")]
         assert await teller.restored(times[0]) is Doubt.UNMARKED
-        assert len((await verification.verify(site.process().repository)).faults) == 1 - is_lost
+        assert len((await verification.verify(site.process().repository)).faults) == 1
+
+    tell(story, settings=SETTINGS)
+
+
+def test_segments_that_an_interrupted_earlier_release_has_left_need_no_lists():
+    async def story(site):
+        teller = await Teller(site, 2).start()
+        await site.backup()
+        await teller.transfer()
+        await back_up_as_earlier_releases(site)
+        del site.bucket.objects[site.keys("points")[-1]]
+        await site.process().repository.put(layout.announcement_key(2), b"")
+        await teller.transfer()
+        await site.backup()
+        verified = await verification.verify(site.process().repository)
+        assert (verified.points, verified.faults) == (2, [])
 
     tell(story, settings=SETTINGS)
 
