@@ -9,6 +9,7 @@ import pytest
 
 from partitions.broker.api.consumer_groups import offset_commit
 from partitions.broker.api.data import produce
+from partitions.broker.api.discovery import find_coordinator
 from partitions.broker.api.transactions import end_txn
 from partitions.broker.coordinators.transactions import transaction
 from partitions.broker.coordinators.transactions.connections import TransactionConnections
@@ -338,6 +339,24 @@ async def an_old_java_client_is_not_taken_for_kafkajs(world):
     assert await world.ends(of_kafkajs)
 
 
+async def no_coordinator_is_guessed_for_a_client_that_looks_like_kafkajs(world):
+    """Its EndTxn could wait on the guessed broker's connection, until that broker has the role."""
+    coordinator, alone = world.leader(TRANSACTION_STATE), world.follower(TRANSACTION_STATE)
+    old, named = await world.connect(alone), await world.connect(alone)
+    request = wire.api_versions.ApiVersionsRequest(
+        client_software_name="a", client_software_version="1"
+    )
+    await named.request(request, 3, 30)
+    world.cluster.cut_off(alone)
+    for_old, for_named = set(), set()
+    for _ in range(15):
+        await world.cluster.sleep(1_000_000)
+        for_old.add(await world.find_coordinator(old))
+        for_named.add(await world.find_coordinator(named))
+    assert for_old <= {coordinator, -1}
+    assert for_named - {-1} == {1, 2, 3} - {alone}
+
+
 async def kafkajs_commits_at_a_restarted_coordinator_that_has_the_role_again(world):
     former = world.leader(TRANSACTION_STATE)
     await world.restart(former)
@@ -423,6 +442,12 @@ def test_story(story):
 
 
 MUTANTS = [
+    (
+        find_coordinator._found,
+        "not is_like_kafkajs",
+        "True",
+        no_coordinator_is_guessed_for_a_client_that_looks_like_kafkajs,
+    ),
     (ProducerConnections.ended, "not commits", "False", delayed_batches_of_an_aborted_transaction),
     (
         ProducerConnections.admits,

@@ -35,6 +35,8 @@ GROUP, TRANSACTION, SHARE = range(3)
 """The values of `key_type`. A SHARE key consists of group, topic id and partition."""
 KEYS_MAX = 10_000
 TIMEOUT_US = 5_000_000
+KAFKAJS_VERSION = 2
+"""The highest version of FindCoordinator that KafkaJS has."""
 BATCH_VERSION = 4
 """From this version, one FindCoordinator can have several keys."""
 _SHARE_KEY = re.compile(r".+:[\w-]{22}:\d{1,10}", re.ASCII | re.DOTALL)
@@ -128,7 +130,11 @@ def _found(
             ErrorCode.COORDINATOR_NOT_AVAILABLE,
             f"{coordinators.topic} cannot be created yet; the broker's log says why",
         )
-    node = _leader(services, services.image().topic(coordinators.topic), partition)
+    # A new coordinator trusts KafkaJS's older connections. After a wrong guess, one of them could
+    # still hold an EndTxn of a client that only looks like KafkaJS, and has repeated it elsewhere.
+    is_like_kafkajs = context.api_version <= KAFKAJS_VERSION and not context.is_not_kafkajs
+    may_guess = kind != TRANSACTION or not is_like_kafkajs
+    node = _leader(services, services.image().topic(coordinators.topic), partition, may_guess)
     address = None if node is None else endpoint(node, context.listener)
     if node is None or address is None:
         raise KafkaError(
@@ -147,13 +153,15 @@ def _found(
     )
 
 
-def _leader(services: DiscoveryServices, topic: Topic | None, number: int) -> BrokerImage | None:
+def _leader(
+    services: DiscoveryServices, topic: Topic | None, number: int, may_guess: bool
+) -> BrokerImage | None:
     brokers = services.image().brokers
     leader = services.leadership.current_leader(topic, number)
     broker = None if leader is None else brokers.get(leader.node)
     if broker is None or not services.leadership.is_live(broker):
         leader = None
-    if topic is not None:
+    if topic is not None and may_guess:
         leader = LeaderGuesses(services).leader(topic.partitions[number], leader)
     return None if leader is None else brokers[leader.node]
 
