@@ -232,6 +232,7 @@ ROWS = {
     "transaction": _transactions(1, Line("Transactions, one producer", "per_second", None)),
     "put": _store("put", 1, "one put, p50", 0.9, 1.0),
     "puts": _store("put", 100, "100 puts at a time", 2, 1.2),
+    "lock": _store("lock", 1, "a lock and its release, p50", 1, None)._replace(floor=None),
     "get": _store("get", 1, "one get, p50", None, None),
     "gets": _store("get", 100, "100 gets at a time", 6, 1.5),
     "simulation": Row(

@@ -1,4 +1,4 @@
-"""Puts and gets of three members of the store or of etcd, and their floors.
+"""Puts, gets and locks of three members of the store or of etcd, and their floors.
 
 Each load has two figures: in the process of a member that does not lead, and through etcd's API,
 whose names begin with `api_`. etcd can only be called in one way, which counts for both.
@@ -38,7 +38,7 @@ def start(side: str, directory: Path) -> Iterator[System]:
 
 
 def load(mode: str, callers: int, turn: Turn) -> Figures:
-    """`mode` is put or get; gets are linearizable."""
+    """`mode` is put, get or lock; gets are linearizable."""
     members = turn.system.members
     with turn.timed():
         found = _through_api(turn.system.address, mode, callers, turn.seconds)

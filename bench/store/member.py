@@ -21,11 +21,19 @@ KEYS_A_TXN = 100
 
 
 async def load(store: metadata.Store, mode: str, callers: int, seconds: float) -> dict[str, float]:
-    """Each caller puts a key of its own, or all get the same one."""
+    """Each caller puts a key or takes and releases a lock of its own, or all get the same key."""
+
+    async def lock(key: str) -> None:
+        async with store.lock(key):
+            pass
+
+    calls: dict[str, Callable[[str], Awaitable[object]]] = {
+        "put": lambda key: store.put(key, VALUE),
+        "get": lambda key: store.get("key-0"),
+        "lock": lock,
+    }
     await store.put("key-0", VALUE)
-    if mode == "put":
-        return await repeat(lambda key: store.put(key, VALUE), callers, seconds)
-    return await repeat(lambda key: store.get("key-0"), callers, seconds)
+    return await repeat(calls[mode], callers, seconds)
 
 
 async def repeat(

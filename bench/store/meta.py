@@ -1,7 +1,7 @@
 """Three members of the embeddable store and three of etcd on this machine, and their watchers.
 
 etcd's own Go client over gRPC, which turns to all three members, calls etcd and the store's port
-for etcd's clients. `bench.goals` measures puts and gets with these.
+for etcd's clients. `bench.goals` measures puts, gets and locks with these.
 """
 
 import json
@@ -18,8 +18,10 @@ from typing import Any
 
 from bench.cluster import pss_mib
 from bench.table import say
-from jepsen.systems.etcd import program
+from jepsen.clients.client import Unsuitable
+from jepsen.systems.kafka_jars import MissingTool
 from raftlog import free_ports
+from tests.kits.programs import etcd_release
 
 ROUNDS = 3
 KEYS, PASSES = 100_000, 2
@@ -93,6 +95,10 @@ def members(
 @contextmanager
 def etcd(directory: Path) -> Iterator[tuple[str, tuple[int, ...]]]:
     """Three of them; their endpoints and process ids. Raises Unsuitable."""
+    try:
+        program = etcd_release.program(etcd_release.LATEST)
+    except MissingTool as error:
+        raise Unsuitable(str(error)) from error
     picked = free_ports.pick(6)
     names = [f"m{number}" for number in range(3)]
     peers = [f"http://127.0.0.1:{port}" for port in picked[3:]]
@@ -111,7 +117,7 @@ def etcd(directory: Path) -> Iterator[tuple[str, tuple[int, ...]]]:
                 "initial-cluster": initial_voters,
                 "log-level": "error",
             }
-            command = [str(program()), *(f"--{key}={value}" for key, value in arguments.items())]
+            command = [str(program), *(f"--{key}={value}" for key, value in arguments.items())]
             process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
             stack.callback(process.wait)
             stack.callback(process.kill)

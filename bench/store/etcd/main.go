@@ -1,4 +1,4 @@
-// Load for an etcd cluster: `load ENDPOINTS put|get CALLERS SECONDS` prints JSON. So does `load ENDPOINTS watch WATCHERS`,
+// Load for an etcd cluster: `load ENDPOINTS put|get|lock CALLERS SECONDS` prints JSON. So does `load ENDPOINTS watch WATCHERS`,
 // which puts a key that so many clients watch. With the ENDPOINTS `bare`, a server in this process answers at once.
 package main
 
@@ -16,6 +16,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 )
@@ -66,7 +67,27 @@ func main() {
 	})
 }
 
+// locker takes and releases a lock. All locks share one session, so none waits for a lease.
+func locker(client *clientv3.Client) func(key string) {
+	session, err := concurrency.NewSession(client)
+	if err != nil {
+		panic(err)
+	}
+	return func(key string) {
+		mutex := concurrency.NewMutex(session, key)
+		if err := mutex.Lock(context.Background()); err != nil {
+			panic(err)
+		}
+		if err := mutex.Unlock(context.Background()); err != nil {
+			panic(err)
+		}
+	}
+}
+
 func caller(client *clientv3.Client, mode string) func(key string) {
+	if mode == "lock" {
+		return locker(client)
+	}
 	value := strings.Repeat("x", 100)
 	return func(key string) {
 		var err error
