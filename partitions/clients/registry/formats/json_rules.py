@@ -3,15 +3,18 @@
 The reader's schema has to accept all that the writer's permits. An object is *open* if it permits
 any additional property, *closed* if it permits none, and *partially open* if additional properties
 have a schema. The same holds for the items after a tuple. These rules do not compare
-formats other than those of numbers and times, nor ask whether alternatives or patterns overlap.
+formats other than those of numbers and times, nor ask whether alternatives or patterns overlap. A
+pattern for names that is rewritten is judged by examples.
 docs/reference/registry.md lists where the verdicts differ from Confluent's.
 """
 
 import math
 import re
-from collections.abc import Hashable, Iterator
+import string
+from collections.abc import Collection, Hashable, Iterator
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from itertools import product
 from typing import Any, Final
 
 import regex
@@ -46,6 +49,7 @@ _KEEP_RULE: Final = "Keep that rule as it was, and check the rest in the applica
 _ANY: Final = JsonSchemaNode("any", "")
 _PATTERN_SIZE_MAX: Final = 1_000_000
 _PATTERN_SECONDS_MAX: Final = 2
+_WORDS_MAX: Final = 8
 
 
 @dataclass(frozen=True)
@@ -131,11 +135,40 @@ class JsonRules:
         ours, theirs = reader.applied, writer.applied
         if not theirs and reader.kind == "object":
             theirs = JsonSchemaNode("string", writer.pointer)
-        if not ours or (theirs and not (yield ours, theirs)):
+        if not ours:
+            return []
+        if theirs and self._is_only_rewritten(ours.target, theirs.target, (yield ours, theirs)):
+            return []
+        if reader.kind == "object" and self._permits_all_names(ours.target, writer):
             return []
         cause = f"demands more with {APPLIED[reader.kind]} in {self.sides.reader}"
         kind = "PROPERTY_NAMES_NARROWED" if reader.kind == "object" else "CONTAINS_NARROWED"
         return [Break(kind, reader.pointer, cause, _KEEP_RULE)]
+
+    def _is_only_rewritten(
+        self, reader: JsonSchemaNode, writer: JsonSchemaNode, found: Collection[Break]
+    ) -> bool:
+        """Return whether nothing is `found`, except a pattern that seems to match no less."""
+        ours, theirs = reader.get("pattern", str), writer.get("pattern", str)
+        if ours is None or theirs is None or [one.kind for one in found] != ["PATTERN_CHANGED"]:
+            return not found
+        return not _matches_beyond(theirs, [ours], self.sides.budget)
+
+    def _permits_all_names(self, names: JsonSchemaNode, writer: JsonSchemaNode) -> bool:
+        """Return whether the object `writer` is closed, and `names` accepts all its properties."""
+        if writer.patterns or (writer.additional or _ANY).kind != "nothing":
+            return False
+        if names.kind != "string":
+            return names.kind == "enum" and all(
+                name in _permitted(names).values() for name in writer.properties
+            )
+        low, high = _bound(names, "minLength") or 0, _bound(names, "maxLength")
+        for name in writer.properties:
+            self.sides.budget.look()
+            is_within = low <= len(name) and (high is None or len(name) <= high)
+            if not (is_within and matches(names.get("pattern", str) or "", name)):
+                return False
+        return True
 
     def _type_changed(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> list[Break]:
         if reader.source.get("connect.type") == writer.source.get("connect.type") == "bytes":
@@ -165,7 +198,8 @@ class JsonRules:
     def _combinations(
         self, reader: JsonSchemaNode, writer: JsonSchemaNode
     ) -> Steps[JsonSchemaNode]:
-        ours, theirs = self._distinct(reader), self._distinct(writer)
+        own, written_parts = self._distinct(reader), self._distinct(writer)
+        ours, theirs = list(own.values()), list(written_parts.values())
         if not (
             reader.kind in (writer.kind, "anyOf")
             or (len(theirs) == 1 and (len(ours) == 1 or reader.kind == "oneOf"))
@@ -177,6 +211,11 @@ class JsonRules:
             return [self._changed("PRODUCT_TYPE_EXTENDED", reader, "is", *described)]
         if len(ours) < len(theirs) and writer.kind != "allOf":
             return [self._changed("SUM_TYPE_NARROWED", reader, "is", *described)]
+        for pair in _counterparts(own, written_parts):
+            if (yield pair):
+                break
+        else:
+            return []  # This spares most comparisons the search among all pairs.
         fitting: list[list[int]] = []
         nearest: list[Break] = []
         for written in theirs:
@@ -192,14 +231,14 @@ class JsonRules:
         cause = f"has parts in {self.sides.writer} that no part of its {reader.kind} accepts"
         return [*nearest, Break("COMBINED_TYPE_SUBSCHEMAS_CHANGED", reader.pointer, cause)]
 
-    def _distinct(self, node: JsonSchemaNode) -> list[JsonSchemaNode]:
-        """Return the subschemas of an allOf, anyOf or oneOf without duplicates."""
+    def _distinct(self, node: JsonSchemaNode) -> dict[Hashable, JsonSchemaNode]:
+        """Return the subschemas of an allOf, anyOf or oneOf without duplicates, by their texts."""
         parts: dict[Hashable, JsonSchemaNode] = {}
         for part in node.parts:
             self.sides.budget.step()
             is_own = part.source is node.source  # It stands for keywords of the node itself.
             parts[id(part) if is_own else (part.kind, compact(part.source))] = part
-        return list(parts.values())
+        return parts
 
     def _matched(self, fitting: list[list[int]]) -> int:
         """Return the size of the largest one-to-one pairing of the writer's subschemas with
@@ -302,12 +341,21 @@ class JsonRules:
 
     def _patterns(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Steps[JsonSchemaNode]:
         found: list[Break] = []
-        budget = self.sides.budget
+        budget, is_strict = self.sides.budget, not self.sides.lenient
+        gained = [pattern for pattern in reader.patterns if pattern not in writer.patterns]
+        lost = [pattern for pattern in writer.patterns if pattern not in reader.patterns]
+        rewritten = []
+        for new, old in product(gained, lost):
+            if not (yield reader.patterns[new], writer.patterns[old]):
+                rewritten.append((new, old))
         for pattern, ours in reader.patterns.items():
             if pattern in writer.patterns:
                 found += yield ours, writer.patterns[pattern]
                 continue
-            places = [] if self.sides.lenient else [_further_schema(writer) or _ANY]
+            places, further = [], _further_schema(writer) or _ANY
+            if is_strict and (yield ours, further):
+                formers = [old for new, old in rewritten if new == pattern]
+                places += [further] if _matches_beyond(pattern, formers, budget) else []
             for name, theirs in writer.properties.items():
                 budget.look()
                 if matches(pattern, name):
@@ -316,10 +364,11 @@ class JsonRules:
                 if (yield ours, theirs):
                     cause = f"does not accept all that {self.sides.writer} permits in its place"
                     found.append(Break("PATTERN_PROPERTY_ADDED", ours.pointer, cause, _KEEP_RULE))
-        further = _further_schema(reader)
-        for pattern, theirs in writer.patterns.items():
-            is_lost = pattern not in reader.patterns and not self.sides.lenient
-            if is_lost and further and (yield further, theirs):
+        further = _further_schema(reader) or _ANY
+        for pattern in lost if is_strict else ():
+            theirs = writer.patterns[pattern]
+            heirs = [new for new, old in rewritten if old == pattern]
+            if (yield further, theirs) and _matches_beyond(pattern, heirs, budget):
                 cause = f"does not fit what {self.sides.reader} permits in its place"
                 found.append(Break("PATTERN_PROPERTY_REMOVED", theirs.pointer, cause, _KEEP_RULE))
         return found
@@ -492,9 +541,39 @@ def _fits(writer: JsonSchemaNode, written: str, number_type: str) -> bool:
     return is_above and (highest <= high or _stays_within(writer, "maximum", high))
 
 
+def _counterparts(
+    ours: dict[Hashable, JsonSchemaNode], theirs: dict[Hashable, JsonSchemaNode]
+) -> list[tuple[JsonSchemaNode, JsonSchemaNode]]:
+    """Pair the parts of two combinations that have the same text, and the others in their order."""
+    changed = (
+        [part for text, part in own.items() if text not in other]
+        for own, other in ((ours, theirs), (theirs, ours))
+    )
+    same = [(part, theirs[text]) for text, part in ours.items() if text in theirs]
+    return [*zip(*changed, strict=False), *same]
+
+
+def _matches_beyond(pattern: str, others: Collection[str], budget: Budget) -> bool:
+    """Return whether there are no `others`, or a text is found that only `pattern` matches.
+
+    The texts that are tried consist of the pattern's own words, and of one further character.
+    """
+    if not others:
+        return True
+    words = list(dict.fromkeys(re.findall(r"(?<!\\)[\w-]+", pattern)))[:_WORDS_MAX]
+    stems = ["", *words, *(word + words[-1] for word in words)]
+    for stem, last in product(stems, ["", *string.ascii_letters, *string.digits, *"_-. "]):
+        budget.look()
+        text = stem + last
+        if text and matches(pattern, text) and not any(matches(one, text) for one in others):
+            return True
+    return False
+
+
 def _condition(node: JsonSchemaNode, outer: JsonSchemaNode | None) -> JsonSchemaNode:
     """Return the condition of an `if`, without the listed values that the object `outer` cannot
-    have. So a condition may gain a value together with its property."""
+    have, and without the names that it requires itself. So a condition may gain a value together
+    with its property."""
     condition = (node.applied or _ANY).target
     if not outer or condition.kind != "object":
         return condition
@@ -504,7 +583,10 @@ def _condition(node: JsonSchemaNode, outer: JsonSchemaNode | None) -> JsonSchema
         if possible and _permitted(own) and own.source.keys() <= {"enum", "const", "type"}:
             values = [value for key, value in _permitted(own).items() if key in possible]
             properties[name] = JsonSchemaNode("enum", own.pointer, {"enum": values})
-    return replace(condition, properties=properties)
+    present = _names(outer.source.get("required"))
+    required = [name for name in _names(condition.source.get("required")) if name not in present]
+    source = condition.source | {"required": required}
+    return replace(condition, source=source, properties=properties)
 
 
 def _names(value: object) -> dict[str, None]:

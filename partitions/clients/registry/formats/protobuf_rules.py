@@ -1,12 +1,14 @@
 """Decides which changes of a Protobuf schema are compatible.
 
 Fields are matched by number, and messages by their name within the package. A field or an enum's
-value may get a new name, but a name may not get a new number: records have only the numbers.
+value may get a new name, but a name only gets a new number if its former one is reserved or
+deprecated: records have only the numbers.
 docs/reference/registry.md lists where the verdicts differ from Confluent's.
 """
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final
 
 from google.protobuf.descriptor_pb2 import DescriptorProto, EnumDescriptorProto, FileDescriptorProto
@@ -42,13 +44,22 @@ _NUMBERS: Final = {
     }.items()
     for member in members
 }
-_KEEP_NUMBER: Final = "Keep the number of each name, and give new names unused numbers"
+_KEEP_NUMBER: Final = "Keep the number of each name, or reserve it and take an unused one"
 
 
 @dataclass(eq=False)
 class ProtobufEnum:
     name: str  # It is without the package.
-    numbers: dict[str, int]
+    proto: EnumDescriptorProto
+
+    @cached_property
+    def numbers(self) -> dict[str, int]:
+        return {one.name: one.number for one in self.proto.value}
+
+    def has_retired(self, number: int) -> bool:
+        return any(one.start <= number <= one.end for one in self.proto.reserved_range) or any(
+            one.number == number and one.options.deprecated for one in self.proto.value
+        )
 
 
 @dataclass(eq=False)
@@ -66,9 +77,14 @@ class ProtobufMessage:
     nested: dict[str, ProtobufMessage] = field(default_factory=dict)
     nested_enums: dict[str, ProtobufEnum] = field(default_factory=dict)
 
-    @property
+    @cached_property
     def numbers(self) -> dict[str, int]:
         return {one.name: one.number for one in self.proto.field}
+
+    def has_retired(self, number: int) -> bool:
+        return any(one.start <= number < one.end for one in self.proto.reserved_range) or any(
+            one.number == number and one.options.deprecated for one in self.proto.field
+        )
 
     def oneof(self, member: Field) -> str | None:
         if member.HasField("oneof_index") and not member.proto3_optional:
@@ -114,12 +130,18 @@ def index(file: FileDescriptorProto, imported: Iterable[FileDescriptorProto]) ->
             parent.nested[proto.name] = types[f"{package}.{name}"] = message
         for each in enum_protos:
             name = f"{parent.name}.{each.name}".removeprefix(".")
-            enum = ProtobufEnum(name, {one.name: one.number for one in each.value})
+            enum = ProtobufEnum(name, each)
             parent.nested_enums[each.name] = enums[f"{package}.{name}"] = enum
         return parent
 
     roots = [ProtobufMessage("", DescriptorProto(), one, types, enums) for one in (*imported, file)]
     return [add(root, root.file.message_type, root.file.enum_type) for root in roots][-1]
+
+
+def _has_replaced(new: ProtobufType, old: ProtobufType, name: str) -> bool:
+    """Return whether `new` has retired the number of `name`, and given the name an unused one. That
+    is Protobuf's way to change a field's type, and no record is misread."""
+    return new.numbers[name] not in old.numbers.values() and new.has_retired(old.numbers[name])
 
 
 @dataclass(frozen=True)
@@ -136,7 +158,9 @@ class ProtobufRules:
         written = writer.numbers
         for name, number in reader.numbers.items():
             self.sides.budget.step()
-            if written.get(name, number) != number:
+            if written.get(name, number) != number and not (
+                _has_replaced(reader, writer, name) or _has_replaced(writer, reader, name)
+            ):
                 kind, location = (
                     f"{what.upper()}_NUMBER_CHANGED",
                     f"the {what} {reader.name}.{name}",

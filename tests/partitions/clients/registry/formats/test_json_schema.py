@@ -12,6 +12,7 @@ from jsonschema import Draft7Validator
 from pydantic import confloat, conint, create_model
 
 from partitions.clients.registry import formats
+from partitions.clients.registry.formats.limits import Budget
 from tests.kits.clients.schema_formats import parsed, reasons
 
 STRING, INTEGER, NUMBER = ({"type": name} for name in ("string", "integer", "number"))
@@ -33,6 +34,14 @@ def partial(**properties: object) -> dict[str, object]:
 
 def row(*items: object, more: object = True) -> dict[str, object]:
     return {"type": "array", "items": items, "additionalItems": more}
+
+
+def patterned(pattern: str, schema: object = STRING) -> dict[str, object]:
+    return closed() | {"patternProperties": {pattern: schema}}
+
+
+def named(pattern: str) -> dict[str, object]:
+    return {"propertyNames": {"pattern": pattern}}
 
 
 NEEDS_A = {"required": ["a"]}
@@ -145,6 +154,41 @@ RULES = {
         {"patternProperties": {"a": INTEGER}},
         ["TYPE_NARROWED"],
     ),
+    "a pattern matches more": (patterned("^[a-z]+$"), patterned("^[a-z0-9]+$"), []),
+    "a pattern matches less": (
+        patterned("^(s|t)_"),
+        patterned("^s_"),
+        ["PATTERN_PROPERTY_REMOVED"],
+    ),
+    "a pattern matches more, with another type": (
+        patterned("^s_"),
+        patterned("^[st]_", INTEGER),
+        ["PATTERN_PROPERTY_REMOVED"],
+    ),
+    "a pattern is spelled anew": (
+        {"patternProperties": {".*": STRING}},
+        {"patternProperties": {"^.*$": STRING}},
+        [],
+    ),
+    "a pattern matches more in an open object": (
+        {"patternProperties": {"^s_": STRING}},
+        {"patternProperties": {"^s": STRING}},
+        ["PATTERN_PROPERTY_ADDED"],
+    ),
+    "more names are permitted": (named("^[a-z]+$"), named("^[a-z0-9_]+$"), []),
+    "fewer names are permitted": (named(r"^\w+$"), named("^[a-z]+$"), ["PROPERTY_NAMES_NARROWED"]),
+    "a closed object's names fit": (closed(a=STRING), closed(a=STRING) | named("^[a-z]+$"), []),
+    "a closed object's names do not fit": (
+        closed(A=STRING),
+        closed(A=STRING) | named("^[a-z]+$"),
+        ["PROPERTY_NAMES_NARROWED"],
+    ),
+    "more items count": ({"contains": {"pattern": "^a"}}, {"contains": {"pattern": "^[ab]"}}, []),
+    "a condition requires what its object does": (
+        opened() | NEEDS_A | {"if": opened(a=STRING), "else": {"required": ["b"]}},
+        opened() | NEEDS_A | {"if": opened(a=STRING) | NEEDS_A, "else": {"required": ["b"]}},
+        [],
+    ),
     "a format grows": (INTEGER | {"format": "int32"}, NUMBER | {"format": "double"}, []),
     "a format shrinks": (
         INTEGER | {"format": "int64"},
@@ -203,6 +247,20 @@ RULES = {
 def test_rule(rule: str) -> None:
     old, new, kinds = RULES[rule]
     assert reasons("JSON", old, new) == kinds
+
+
+def test_the_work_for_many_conditions_follows_their_number(monkeypatch: pytest.MonkeyPatch) -> None:
+    steps: list[object] = []
+    monkeypatch.setattr(Budget, "step", lambda _: steps.append(1))
+
+    def work(count: int) -> int:
+        rules = [{"if": opened(a={"const": n}), "then": opened(b=INTEGER)} for n in range(count)]
+        looser = rules[1] | {"then": opened(b=NUMBER)}
+        steps.clear()
+        assert not reasons("JSON", {"allOf": rules}, {"allOf": [*rules[3:], looser, rules[0]]})
+        return len(steps)
+
+    assert work(40) < 5 * work(10)
 
 
 def test_the_lenient_policy_lets_open_objects_gain_optional_properties() -> None:

@@ -56,6 +56,28 @@ RULES_3 = {
     "a message is repeated no more": (AB + "repeated A a = 1;", AB + "A a = 1;", SINGLE),
     "bytes become a string": ("bytes a = 1;", "string a = 1;", SCALAR),
     "a name gets another number": ("int32 a = 1;", "int32 a = 2;", "FIELD_NUMBER_CHANGED"),
+    "a name leaves a reserved number": ("int32 a = 1;", "reserved 1; string a = 2;", None),
+    "a name returns to a reserved number": ("reserved 1; string a = 2;", "int32 a = 1;", None),
+    "a name leaves a deprecated field": (
+        "int32 a = 1;",
+        "int32 old_a = 1 [deprecated = true]; string a = 2;",
+        None,
+    ),
+    "a name leaves a reserved number for a used one": (
+        TWO,
+        "reserved 1; int32 a = 2;",
+        "FIELD_NUMBER_CHANGED",
+    ),
+    "the next number is reserved": (
+        "int32 a = 2;",
+        "reserved 1; int32 a = 3;",
+        "FIELD_NUMBER_CHANGED",
+    ),
+    "a value leaves a reserved number": (
+        "enum E { Z = 0; Y = 1; }",
+        "enum E { Z = 0; reserved 1; Y = 2; }",
+        None,
+    ),
     "a message is repeated": (AB + "A a = 1;", AB + "repeated A a = 1;", None),
     "a number is repeated no more": ("repeated int32 a = 1;", "int32 a = 1;", LABEL),
     "an optional number is repeated": ("optional int32 a = 1;", "repeated int32 a = 1;", LABEL),
