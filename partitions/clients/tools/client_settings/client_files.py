@@ -166,8 +166,8 @@ def translated(given: Sequence[Property], origin: str, *, typed: bool = False) -
             found = _with_login(found, value, origin, line)
         elif java_clients.is_without_effect(name, value) or (name in _OF_COMMANDS and not typed):
             ignored.append(name)
-        elif name == java_clients.REQUEST_BYTES:
-            found.setdefault("message.max.bytes", java_clients.nearest_value(name, value))
+        elif name == java_clients.REQUEST_BYTES and value.strip().isdigit():
+            found[name] = java_clients.nearest_value(name, value)
         elif name in GUARDED or is_known(name):
             accepted = value if typed else java_clients.nearest_value(name, value)
             found[name] = java_clients.value_of(name, accepted)

@@ -37,7 +37,7 @@ _MECHANISMS: Final = {
 }
 _EXTENSION: Final = "extension_"
 REQUEST_BYTES: Final = "max.request.size"
-"""It becomes `message.max.bytes`, unless that is given too."""
+"""librdkafka lacks it. A producer gets it as `message.max.bytes`, unless that is given too."""
 _STRATEGY: Final = "partition.assignment.strategy"
 _COOPERATIVE: Final = "cooperative-sticky"
 _ASSIGNORS: Final = {
@@ -57,7 +57,7 @@ RANGES: Final = {
     "max.in.flight.requests.per.connection": (1, 1_000_000),
     "max.partition.fetch.bytes": (1, 1_000_000_000),
     "max.poll.interval.ms": (1, _DAY_MS),
-    REQUEST_BYTES: (1_000_000, 1_000_000_000),  # It never lowers the command's limit.
+    REQUEST_BYTES: (0, 1_000_000_000),
     "metadata.max.age.ms": (1, _DAY_MS),
     "metadata.recovery.rebootstrap.trigger.ms": (0, _INT_MAX),
     "reconnect.backoff.max.ms": (0, _HOUR_MS),

@@ -19,6 +19,7 @@ from partitions.clients.tools.admin import connecting
 from partitions.clients.tools.admin.connecting import ADVERTISED, ADVICE, WHY_SILENT, timeout_advice
 from partitions.clients.tools.admin.error_codes import code_name, type_of
 from partitions.clients.tools.admin.topic_partitions import why_unlisted
+from partitions.clients.tools.client_settings.java_clients import REQUEST_BYTES
 from partitions.clients.tools.errors import (
     AuthenticationFailed,
     Failed,
@@ -188,7 +189,8 @@ def new_consumer(target: Target, **more: Any) -> Consumer:
     from confluent_kafka import Consumer, KafkaException
 
     group = {"group.id": more["group.id"]}  # not the client file's
-    given = roles.for_consumer(settings(_without(target, roles.OF_PRODUCERS), **more) | group)
+    target = _without(target, roles.OF_PRODUCERS).without(REQUEST_BYTES)
+    given = roles.for_consumer(settings(target, **more) | group)
     try:
         with with_trusted_issuers(given) as own:
             return Consumer(own)

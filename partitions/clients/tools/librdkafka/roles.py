@@ -7,6 +7,8 @@ combinations that Java's clients accept.
 from collections.abc import Mapping
 from typing import Any, Final
 
+from partitions.clients.tools.client_settings.java_clients import REQUEST_BYTES
+
 OF_CONSUMERS: Final = frozenset(
     [
         *("group.id", "group.instance.id", "group.protocol", "group.protocol.type"),
@@ -50,11 +52,20 @@ def is_among(name: str, names: frozenset[str]) -> bool:
 
 
 def for_any_client(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Raise the longest pause between connection attempts to the first one, as Java does."""
-    first_ms = _number(settings, "reconnect.backoff.ms", _BACKOFF_MS)
-    if first_ms > _number(settings, "reconnect.backoff.max.ms", first_ms):
-        return {**settings, "reconnect.backoff.max.ms": first_ms}
-    return dict(settings)
+    """Raise the longest pause between connection attempts to the first one, as Java does, and the
+    limit of a record to Java's limit of a request."""
+    found = dict(settings)
+    first_ms = _number(found, "reconnect.backoff.ms", _BACKOFF_MS)
+    if first_ms > _number(found, "reconnect.backoff.max.ms", first_ms):
+        found["reconnect.backoff.max.ms"] = first_ms
+    request_bytes = _number(found, REQUEST_BYTES, 0)
+    found.pop(REQUEST_BYTES, None)
+    if request_bytes > _MESSAGE_BYTES and "message.max.bytes" not in found:
+        found["message.max.bytes"] = request_bytes
+        # Java's producer splits a batch that the topic refuses as too large, and librdkafka cannot.
+        if _number(found, "batch.size", 0) > _MESSAGE_BYTES:
+            found["batch.size"] = _MESSAGE_BYTES
+    return found
 
 
 def for_producer(settings: Mapping[str, Any]) -> dict[str, Any]:

@@ -80,10 +80,19 @@ def test_javas_combinations_are_accepted(settings_of, text):
     create_both(settings_of(text))
 
 
-def test_the_size_of_requests_only_raises_the_limit(settings_of):
-    texts = ["5000000", "1024", "5000000 message.max.bytes=2000"]
-    found = [settings_of(f"max.request.size={each}")["message.max.bytes"] for each in texts]
-    assert found == ["5000000", "1000000", "2000"]
+def test_the_size_of_requests_only_raises_the_limit_of_a_record(settings_of):
+    def given(*texts):
+        merged = [each for text in texts for each in settings_of(text).items()]
+        return clients.settings(Target((), 1, tuple(merged)), **{"batch.size": 3_000_000})
+
+    texts = ["5000000", "1024", "5000000 message.max.bytes=2000", "@size@"]
+    found = [given(f"max.request.size={each}").get("message.max.bytes") for each in texts]
+    assert found == [5000000, None, "2000", None]
+    of_two_files = given("message.max.bytes=9000000", "max.request.size=1048576")
+    assert (of_two_files["message.max.bytes"], of_two_files["batch.size"]) == ("9000000", 3_000_000)
+    sizes = ["", "batch.size=4000000", "batch.size=16384"]
+    found = [int(given(f"max.request.size=5000000 {each}")["batch.size"]) for each in sizes]
+    assert found == [1_000_000, 1_000_000, 16384]
 
 
 def test_no_setting_of_the_other_kind_of_client_stops_one():
