@@ -266,9 +266,10 @@ def _text(text: str) -> Test:
     wanted, compact = readable.lowered(text), _compact(readable.lowered(text))
     has_punctuation = bool(_PUNCTUATION.search(text))
     word = _longest_word(text)
+    may_hide = b"i" in word or b"k" in word
 
     def test(data: bytes) -> bool:
-        if word not in data.lower() and data.isascii():
+        if word not in data.lower() and not (may_hide and _has_lowered_to_ascii(data)):
             return False
         found = readable.lowered(data.decode(errors="replace"))
         if wanted in found:
@@ -280,6 +281,10 @@ def _text(text: str) -> Test:
         return compact in _compact(found)
 
     return test
+
+
+def _has_lowered_to_ascii(data: bytes) -> bool:
+    return not data.isascii() and any(each in data for each in _LOWERED_TO_ASCII)
 
 
 def _compact(text: str) -> str:
