@@ -1,5 +1,6 @@
 """Hashes keys as the common producers do, and finds the one that has placed a topic's keys."""
 
+import math
 import struct
 import zlib
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -41,6 +42,8 @@ PARTITIONERS: Final[Mapping[str, KeyHash]] = {
 }
 """The default partitioners of librdkafka, of Java's clients, and of Sarama."""
 DEFAULT: Final = "crc32"
+_ODDS: Final = 1000
+"""A fit proves nothing if one in this many samples of unrelated keys would fit as well."""
 
 
 class Fit(NamedTuple):
@@ -64,7 +67,10 @@ def best_fit(keys: Iterable[PlacedKey], count: int) -> Fit:
 
 
 def prevailing(keys: Collection[PlacedKey], count: int) -> str:
-    """Return the partitioner that has placed most of these distinct keys, or `DEFAULT` if it misses
-    more than half as many as chance would. So the choice stays the same if none has placed them."""
-    fit = best_fit(keys, count)
-    return fit.name if 2 * fit.missed * count <= len(keys) * (count - 1) else DEFAULT
+    """Return the partitioner that has placed most of these distinct keys. That is `DEFAULT` if the
+    best misses more than half as many as chance would, or if the keys are too few to tell. So the
+    choice stays the same if none has placed them, as after partitions were added."""
+    fit, size = best_fit(keys, count), len(keys)
+    is_most = 2 * fit.missed * count <= size * (count - 1)
+    is_proven = _ODDS * math.comb(size, fit.missed) <= count ** (size - fit.missed)
+    return fit.name if is_most and is_proven else DEFAULT

@@ -72,14 +72,19 @@ def _placed_runs(
     else:
         return
     name, rest = connecting.run(target, _partitioner, topic, count), chain([first], lines)
-    yield rest if name == DEFAULT else _hashed(rest, PARTITIONERS[name], count)
+    yield rest if name == DEFAULT else _hashed(rest, name, count)
 
 
-def _hashed(
-    lines: Iterable[RecordFields], key_hash: Callable[[bytes], int], count: int
-) -> Iterator[RecordFields]:
+def _hashed(lines: Iterable[RecordFields], name: str, count: int) -> Iterator[RecordFields]:
+    import confluent_kafka
+
+    def in_python(key: bytes, count: int) -> int:
+        return PARTITIONERS[name](key) % count
+
+    # librdkafka's function is many times faster, but older releases of its wrapper lack it.
+    place: Callable[[bytes, int], int] = getattr(confluent_kafka, name, in_python)
     for key, value, headers, timestamp_ms, given in lines:
-        partition = given if key is None or given >= 0 else key_hash(key) % count
+        partition = given if key is None or given >= 0 else place(key, count)
         yield key, value, headers, timestamp_ms, partition
 
 
@@ -98,9 +103,9 @@ async def _partitioner(client: Client, first_topic: str, count: int) -> str:
             f"run {hint('quorate topic add-partitions', topic, options=f'--total {total}')}",
         )
     sample = await _sample(client, KeySample(topic, total, may_read))
-    if not may_ask:  # The topic may be compacted, but an ordinary one must not be refused.
-        return prevailing(sample.keys, total)
     fit = best_fit(sample.keys, total)
+    if not may_ask:  # The topic may be compacted, but an ordinary one must not be refused.
+        return prevailing(sample.keys, total) if fit.missed else fit.name
     if sample.errors and not sample.keys:
         cause = connecting.failure(sample.errors[0], f"reading the keys of {topic}")
         raise type(cause)(cause.reason, _NAME_ONE)

@@ -2,12 +2,13 @@
 
 from zlib import crc32
 
+import confluent_kafka
 import pytest
 from confluent_kafka import Producer
 
 from cli.records import placement
 from cli.records.parsing import Outgoing
-from cli.records.partitioners import fnv1a, murmur2
+from cli.records.partitioners import DEFAULT, fnv1a, murmur2, prevailing
 from metadata.cluster.acls import AclOperation
 from partitions.clients.kafka import (
     ClientError,
@@ -87,6 +88,30 @@ def test_an_ordinary_topic_follows_most_of_its_newest_keys_and_reads_little(brok
     monkeypatch.setattr(records, "fetch", counted)
     assert partitions(broker) == [murmur2(key) % 3 for key in KEYS]
     assert sum(sizes) < 100_000
+
+
+@pytest.mark.parametrize("count, size", [(2, 1), (2, 4), (2, 16), (4, 4), (8, 3)])
+def test_a_topic_that_has_grown_is_rarely_taken_for_another_partitioners(count, size):
+    samples = [[b"%d-%d" % (trial, n) for n in range(size)] for trial in range(1000)]
+    placed = [{(key, crc32(key) % (count // 2)) for key in keys} for keys in samples]
+    assert sum(prevailing(keys, count) != DEFAULT for keys in placed) <= 5
+
+
+def test_one_key_counts_only_if_the_topic_may_be_compacted(broker, monkeypatch):
+    key = next(each for each in KEYS if murmur2(each) % 3 != crc32(each) % 3)
+    broker.run(topics.create(broker.client, "users", 3, 1, {}))
+    write(broker, [(key, murmur2(key))])
+    assert partitions(broker) == UNCHANGED
+    lacking(monkeypatch, AclOperation.DESCRIBE_CONFIGS)
+    assert partitions(broker) == [murmur2(key) % 3 for key in KEYS]
+
+
+def test_keys_are_hashed_by_librdkafka_if_it_offers_that(broker, monkeypatch):
+    fill(broker, murmur2)
+    monkeypatch.setattr(confluent_kafka, "murmur2", lambda key, count: 1, raising=False)
+    assert partitions(broker) == [1] * len(KEYS)
+    monkeypatch.delattr(confluent_kafka, "murmur2")
+    assert partitions(broker) == [murmur2(key) % 3 for key in KEYS]
 
 
 def test_an_ordinary_topic_is_never_refused(broker, monkeypatch, capsys):
