@@ -10,6 +10,7 @@ from click.shell_completion import CompletionItem
 
 from cli.commands.decoding import decode_option, decoding_if
 from cli.input.completion import complete_groups, complete_topics
+from cli.input.connection_options import cluster_choice
 from cli.input.help_texts import examples
 from cli.input.names import name_argument
 from cli.input.param_type import ParamType
@@ -260,6 +261,7 @@ def consume(
     if group is not None:
         from cli.records.group_consuming import consume_group
         from cli.records.group_reader import GroupReader
+        from cli.records.joining import fitted
 
         refuse_partitions(wanted)
         require_stdout()
@@ -268,7 +270,8 @@ def consume(
             for name, value in target.client_settings:
                 if name in RESET_SETTINGS:
                     start = value
-        target = target.without(*RESET_SETTINGS)
+        typed = dict(cluster_choice(click.get_current_context()).client_settings)
+        target = fitted(target.without(*RESET_SETTINGS), group, typed)
         reader = GroupReader(
             group, wanted.topics, start, count, wanted.until_end, commit, target.patience_s
         )

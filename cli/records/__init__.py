@@ -5,8 +5,9 @@ record, and `rendering` writes both forms. `decoding` decodes keys and values by
 `placement` follows the one of the `partitioners` that has placed a topic's keys.
 
 `ranges` finds the offsets that `quorate consume` reads, and `partition_reader` reads them. In a
-consumer group, `group_consuming` runs a `group_reader`, and `group_messages` converts what
-librdkafka delivers. Both ways end in `printing`, and `encodings` turns bytes into text.
+consumer group, `joining` fits the settings, `group_consuming` runs a `group_reader`, and
+`group_messages` converts what librdkafka delivers.
+Both ways end in `printing`, and `encodings` turns bytes into text.
 `filters` selects records, for the console too,
 with the help of `conditions`, `documents` and `readable`; `selecting` applies a filter for
 `quorate consume`.

@@ -44,17 +44,12 @@ _OF_RPK: Final = {
 }
 """quorate's equivalents of the names that Redpanda's rpk accepts after `-X`. They are refused with
 a hint, rather than ignored: if `brokers` were ignored, a command would go to another cluster."""
-_OF_COMMANDS: Final = (
-    "enable.auto.commit",
-    "transactional.id",
-    "group.instance.id",
-    "enable.partition.eof",
-)
+_OF_COMMANDS: Final = ("enable.auto.commit", "transactional.id", "enable.partition.eof")
 """Commands ignore these settings in a client's properties file, which may be shared with an
 application.
 
 With the application's values, a command would commit the application's offsets, fence its
-transactional producer or its member of a group, or never see the end of a partition.
+transactional producer, or never see the end of a partition.
 """
 _PASSWORDS: Final = (
     "sasl.password",

@@ -102,8 +102,7 @@ def test_no_setting_of_the_other_kind_of_client_stops_one():
     clients.consumer(target, **{"group.id": "g"}).close()
 
 
-def test_only_a_typed_setting_makes_a_static_member_or_is_left_out_of_range(settings_of):
-    assert settings_of("group.instance.id=billing-1") == {}
+def test_a_typed_setting_is_left_out_of_range():
     typed = [("group.instance.id", "mine"), ("max.poll.interval.ms", "2147483647")]
     assert typed_settings(typed).settings == dict(typed)
     with pytest.raises(KafkaException, match="outside allowed range"):
