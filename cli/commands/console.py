@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from cli.servers.console.oidc.flow import SingleSignOn
     from cli.servers.web.logins import Logins
 
+CLIENT_ID = "quorate-console"
 PORT = 8080
 ADMIN_PORT = 9644
 
@@ -157,7 +158,8 @@ def console(
     from partitions.clients.tools import notices
     from raftlog.host.faults import keep_running
 
-    logins = Logins(target, access_token=token_of(listener, target, uses_registry=True))
+    token = token_of(listener, target, uses_registry=True)
+    logins = Logins(target, access_token=token, client_id=CLIENT_ID)
     sign_on = None if oidc is None else _sign_on(oidc, logins)
     if dev_fd is None:
         running.run(lambda: _greet(logins))

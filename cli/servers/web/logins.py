@@ -82,10 +82,13 @@ class UserToken(Bearer):
     refusal = "it does not accept the token: its log says why"
 
 
-def network(target: Target, security: Security | None = None) -> Network:
-    """Return a `Network` on trio's sockets, with `security` or else the target's TLS and SASL."""
+def network(
+    target: Target, security: Security | None = None, client_id: str = connecting.CLIENT_ID
+) -> Network:
+    """Return a `Network` on trio's sockets, with `security` or else the target's TLS and SASL.
+    `client_id` applies unless the target's settings have one."""
     return TrioSockets(
-        dict(target.client_settings).get("client.id", connecting.CLIENT_ID),
+        dict(target.client_settings).get("client.id", client_id),
         connecting.security(target) if security is None else security,
         lookup_s=target.timeout_s,
         doubts_settings=True,
@@ -104,6 +107,7 @@ class Logins:
         network: Callable[[Security], Network] | None = None,
         *,
         access_token: str = "",
+        client_id: str = connecting.CLIENT_ID,
     ) -> None:
         """Prepare to authenticate web users against the cluster `target`.
 
@@ -114,7 +118,7 @@ class Logins:
         """
         self.target = target
         self.access_token = access_token
-        self._network = network or partial(_sockets, target)
+        self._network = network or partial(_sockets, target, client_id=client_id)
         settings = dict(target.client_settings)
         protocol = settings.get("security.protocol", "").lower()
         self.required = protocol.startswith("sasl_")
