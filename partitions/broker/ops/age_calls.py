@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
-from partitions.broker.replicas.retention import RetentionSweep
+from partitions.broker.replicas.retention import Danger, RetentionSweep
 from partitions.broker.replicas.waiting_records import RecordAges
 from raftlog.cbor_schema import BOOL, Int, Items, Maybe, Struct, tuple_of
 from raftlog.types import ReplicaId
@@ -52,14 +52,18 @@ _ANSWER: Final = Items(Maybe(_BACKLOG), CALL_QUESTIONS)
 def serve(rpc: Rpc, records: RecordAges, retention: RetentionSweep) -> None:
     """Answer the calls of `ask`, for the partitions that this broker leads."""
 
-    def backlog(group: int, offset: int, is_share: bool) -> list[int | None] | None:
-        replica, found = records.leading(group), records.at(group, offset)
-        if replica is None or found is None:
-            return None
-        ends = replica.log_start_offset, replica.last_stable_offset, replica.high_watermark
-        return [*ends, *found, retention.endangers(replica, found, of_share_group=is_share)]
-
     def handle(sender: ReplicaId, questions: Sequence[Question], on_answer: OnAnswer) -> None:
+        dangers: dict[tuple[int, bool], Danger] = {}
+
+        def backlog(group: int, offset: int, is_share: bool) -> list[int | None] | None:
+            replica, found = records.leading(group), records.at(group, offset)
+            if replica is None or found is None:
+                return None
+            if (group, is_share) not in dangers:
+                dangers[group, is_share] = retention.danger(replica, is_share)
+            ends = replica.log_start_offset, replica.last_stable_offset, replica.high_watermark
+            return [*ends, *found, dangers[group, is_share].reaches(found)]
+
         on_answer(RpcAnswer([backlog(*each) for each in questions]))
 
     rpc.serve(OPERATION, _QUESTIONS, handle)

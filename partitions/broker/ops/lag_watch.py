@@ -249,15 +249,17 @@ class LagWatch:
 
     async def _ask(self, questions: Sequence[Question], check: _Check) -> list[Question]:
         """Add the leaders' answers to `check`. Return the questions that are worth repeating."""
-        by_node: dict[int, list[Question]] = {}
+        # A leader's work for a partition serves all neighbouring questions about it.
+        by_node: dict[int, dict[int, list[Question]]] = {}
         for some in slices(questions, SLICE_POSITIONS):
             for question in some:
                 if (leader := self._leader(question.group)) is not None:
-                    by_node.setdefault(leader.node, []).append(question)
+                    by_group = by_node.setdefault(leader.node, {})
+                    by_group.setdefault(question.group, []).append(question)
             await sleep(self._reactor, PAUSE_US)
         unanswered: list[Question] = []
-        for node, own in by_node.items():
-            for some in slices(own, CALL_QUESTIONS):
+        for node, by_group in by_node.items():
+            for some in slices(chain.from_iterable(by_group.values()), CALL_QUESTIONS):
                 ask = partial(age_calls.ask, self._rpc, node, some)
                 if (backlogs := await Call[Sequence[LeaderBacklog | None] | None](ask)) is None:
                     break

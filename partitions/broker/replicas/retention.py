@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import lru_cache, partial
 from math import floor
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.settings import BrokerLayers, topic_config
@@ -57,6 +57,22 @@ def _near(config: LogConfig) -> LogConfig:
         retention_ms=floor(config.retention_ms * NEAR_SHARE),
         retention_bytes=floor(config.retention_bytes * NEAR_SHARE),
     )
+
+
+class Danger(NamedTuple):
+    """What retention will soon delete in one partition."""
+
+    end: int
+    """The records from here on are safe."""
+    age_ms: int
+    """Older records are in danger, unless this is negative."""
+    log_start: int
+    """So are the records below this offset."""
+
+    def reaches(self, record: NextRecord) -> bool:
+        # A record's segment may expire much later than the record, or only with the next one.
+        is_old = record.age_ms is not None and 0 <= self.age_ms < record.age_ms
+        return record.offset < self.end and (is_old or record.offset < self.log_start)
 
 
 class RetentionSweep:
@@ -108,18 +124,13 @@ class RetentionSweep:
             if replica.topic_id in self._image().topics and replica.log_start_offset < found.wanted:
                 yield HeldPartition(replica.topic, replica.partition, found)
 
-    def endangers(
-        self, replica: PartitionReplica, record: NextRecord, *, of_share_group: bool
-    ) -> bool:
-        """Return whether retention is near a record that waits for a group."""
-        if record.offset >= min(replica.high_watermark, replica.kept_from()):
-            return False
+    def danger(self, replica: PartitionReplica, of_share_group: bool) -> Danger:
+        """Return which records that wait for a group are near retention."""
         near, queues = _near(replica.log.config), self.queues
         if of_share_group and queues and queues.may_keep(replica) and self._asks_queues(replica):
             near = replace(near, retention_ms=-1)
-        # A record's segment may expire much later than the record, or only with the next one.
-        is_old = record.age_ms is not None and 0 <= near.retention_ms < record.age_ms
-        return is_old or self._wanted(replica, near) > record.offset
+        end = min(replica.high_watermark, replica.kept_from())
+        return Danger(end, near.retention_ms, self._wanted(replica, near))
 
     def _retain(self, replica: PartitionReplica) -> None:
         if not self._manager.is_running(replica):
