@@ -17,10 +17,18 @@ class QueueWriter:
         self._client = client
         self._state = state
         self._written: dict[str, set[str]] = {}
+        self._new: set[str] = set()
 
     def forget(self) -> None:
         """Let the next `write` also check the queues that have not changed in the source."""
         self._written = {}
+
+    async def note_new(self, source: ClusterDescription) -> None:
+        """Find the queues that the target lacks, before their settings are written. Those settings
+        make the target assume that each reads the topic of its name."""
+        names = {group.name for group in source.groups if group.settings.get(DEAD_LETTERS)}
+        names -= self._written.keys()
+        self._new = names - (await queues.recorded(self._client, names)).keys()
 
     async def write(self, source: ClusterDescription, names: Mapping[str, str]) -> None:
         """`names` has the names of the copies, by the ids of their topics in the source."""
@@ -38,7 +46,10 @@ class QueueWriter:
         async def write(group: str) -> None:
             present = recorded.get(group, {}).keys()
             added = wanted[group] - present
-            removed = [name for name in present - wanted[group] if name in removable]
+            # The broker that has answered may not have heard of the assumed topic yet.
+            removed = {name for name in {*present, group} - wanted[group] if name in removable}
+            if group in self._new and wanted[group]:
+                removed |= (present - wanted[group]) & {group}
             # An empty change keeps the queue from assuming a later topic of its name.
             if added or removed or recorded.get(group) == {}:
                 work = queues.record(self._client, group, added, removed)

@@ -181,6 +181,7 @@ class ClusterTarget:
         if DEAD_LETTER_PREFIX in source.settings:
             # The cluster would check these names against the prefix that it has before the copy.
             source = replace(source, groups=list(map(_without_dead_letters, source.groups)))
+        await self._queues.note_new(source)
         await self.state.group_settings(source)
         await self.state.security(source)
 
@@ -647,6 +648,7 @@ class ClusterTarget:
             _, denied = self._filled(await self._append(trims))
             for topic_id, error in denied.items():
                 self.state.refused(refusal(refusals.of_topic(self._topics[topic_id].name), error))
+        await self._queues.note_new(source)
         await self.state.group_settings(source)
         offsets_by_group = [(group, self._offsets(group, positions)) for group in source.groups]
         await self._groups.write(offsets_by_group)

@@ -70,6 +70,20 @@ def test_a_restored_topic_brings_its_queue_under_any_name(monkeypatch):
     assert kept_after(site, 8, monkeypatch, ["again"]) == ["again"]
 
 
+@pytest.mark.parametrize("is_queue", [False, True])
+def test_a_renamed_queue_leaves_the_targets_topic_of_its_old_name_as_it_was(is_queue):
+    site = Site()
+    site.run(create_queue(site, "jobs"))
+    site.run(site.backup())
+    site.run(site.new.create_topic("jobs", 1, 1))
+    if is_queue:
+        settings = {"jobs": {DEAD_LETTERS: "dlq.x"}}
+        site.run(configs.alter(site.new, configs.ConfigOwnerType.GROUP, settings))
+    site.run(site.restore(topics={"jobs": "again"}))
+    recorded = site.run(queues.recorded(site.new, ["jobs"]))["jobs"]
+    assert sorted(recorded) == (["again", "jobs"] if is_queue else ["again"])
+
+
 def test_names_count_in_a_backup_from_before_the_record(monkeypatch):
     async def unrecorded(client, groups, topics):
         return {name: replace(group, queue_topics=None) for name, group in groups.items()}
