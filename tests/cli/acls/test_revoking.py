@@ -11,6 +11,7 @@ from metadata.cluster.acls import AclPermission
 from partitions.broker.security import Operation, topic_resource
 from partitions.broker.security.acls import AclIndex
 from partitions.broker.security.authorizer import ANONYMOUS
+from partitions.clients.kafka import offsets
 from partitions.clients.tools.security import revoking
 from tests.cli.acls.kit import SimSite, acl
 from tests.kits.mutants import caught
@@ -48,36 +49,50 @@ def test_denies_stay_unless_they_are_named(site):
 
 
 @pytest.mark.parametrize("is_open", [False, True])
-@pytest.mark.parametrize("given", [["DESCRIBE_CONFIGS cluster"], []], ids=["settings", "topics"])
-def test_the_last_acl_of_a_resource_stays_if_that_would_be_open(site, is_open, given):
+@pytest.mark.parametrize(
+    ("given", "has_offsets", "refused"),
+    [
+        (["DESCRIBE_CONFIGS cluster"], False, []),
+        (["READ group:*", "WRITE transactional-id:*"], True, []),
+        ([], False, ["DESCRIBE group"]),
+        (["READ topic:__*"], True, ["DESCRIBE group"]),
+        (["READ group:*"], False, ["DESCRIBE transactional_id"]),
+    ],
+    ids=["settings", "offsets", "group", "offsets with an ACL", "id"],
+)
+def test_the_last_acl_of_a_resource_stays_if_that_would_be_open(
+    site, is_open, given, has_offsets, refused
+):
     site = site(settings=OPEN if is_open else {})
+    if has_offsets:
+        site.run(offsets.committed_of_all(site.client, ["g"]))
     site.allow("ALTER cluster", "READ topic:shared*", *given)
-    site.admin("topic create shared.x other", "acl create bob --produce own --produce shared.x")
+    site.admin("acl create bob --produce own --produce shared.x")
     result = site.user("acl delete bob")
     assert (result.code, of_bob(site)) == ((7, ["allow own"]) if is_open else (0, [])), result
-    assert site.denials() == []
+    assert [each.partition(":")[0] for each in site.denials()] == ([] if is_open else refused)
     if is_open:
         assert "topic:own" in result.err
         site.admin("acl delete bob --produce own")
 
 
-def test_the_last_acl_is_deleted_and_named_if_the_setting_is_unknown(site):
+def test_the_last_acl_stays_if_the_setting_is_unknown(site):
     site = site()
     site.allow("ALTER cluster", "READ group:*", "WRITE transactional-id:*")
     site.admin("acl create bob --produce own")
-    result = site.user("acl delete bob")
-    assert (result.code, of_bob(site)) == (0, [])
-    assert "DESCRIBE_CONFIGS" in result.err and "topic:own" in result.err
+    assert (site.user("acl delete bob").code, of_bob(site)) == (7, ["allow own"])
 
 
-def test_a_broker_that_omits_the_setting_has_the_default(site, monkeypatch):
+@pytest.mark.parametrize(("told", "left"), [({}, []), (dict.fromkeys(OPEN, ""), ["allow own"])])
+def test_apache_kafka_omits_the_default_and_hides_another_value(site, monkeypatch, told, left):
     async def as_apache_kafka(*_):
-        return {}
+        return told
 
-    site = site()
+    site = site(settings=OPEN if told else {})
     monkeypatch.setattr(revoking, "own_settings", as_apache_kafka)
-    site.admin("topic create other", "acl create bob --produce own", "acl delete bob")
-    assert of_bob(site) == []
+    site.admin("acl create bob --produce own")
+    site.command("acl delete bob")
+    assert of_bob(site) == left
 
 
 def test_a_name_with_allows_needs_a_choice(site):

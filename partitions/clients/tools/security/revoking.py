@@ -4,6 +4,7 @@ Deleting an ACL gives access if it is a DENY. With `allow.everyone.if.no.acl.fou
 deleting the last ACL of a resource.
 """
 
+import secrets
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
@@ -21,11 +22,15 @@ from metadata.cluster.acls import (
 from metadata.cluster.settings.security import ALLOW_EVERYONE
 from metadata.input.partition_names import shortened
 from partitions.clients.kafka import Address, Client, ClientError, authorized
+from partitions.clients.kafka.errors import unless_lacking
 from partitions.clients.tools.admin.broker_views import ASK_S, own_settings
 from partitions.clients.tools.admin.connecting import ask_each
 from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.security import acls
 from partitions.clients.tools.target import step_s
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 from raftlog.time_slices import slices
 
 FILTERS_AT_ONCE: Final = 500
@@ -41,8 +46,6 @@ class Revocation(NamedTuple):
     denying: list[Acl]
     last: list[Acl]
     """The ALLOWs without which a resource would be open to everybody."""
-    doubtful: list[Acl]
-    """Those of `harmless` that would be `last`, if a setting that cannot be read is true."""
 
     @property
     def why_last(self) -> str:
@@ -50,15 +53,6 @@ class Revocation(NamedTuple):
         return (
             f"{ALLOW_EVERYONE} may open a resource to everybody when it loses its last ACL: "
             f"{summary(self.last)}"
-        )
-
-    @property
-    def why_doubtful(self) -> str:
-        """Return a sentence that names the `doubtful` ACLs, and says what their loss may do."""
-        return (
-            f"if {ALLOW_EVERYONE} is true, the resources of these ACLs are open to everybody "
-            f"without them: {summary(self.doubtful)}. With DESCRIBE_CONFIGS on a cluster of "
-            "quorate, this command checks that"
         )
 
 
@@ -74,10 +68,9 @@ async def plan(client: Client, principals: Collection[str]) -> Revocation:
     allowing = [acl for acl in own if acl.permission == AclPermission.ALLOW]
     denying = [acl for acl in own if acl.permission != AclPermission.ALLOW]
     last = last_of_resources(allowing, stored)
-    is_open = bool(last) and await _allows_everyone(client, stored)
-    if is_open:
-        return Revocation([acl for acl in allowing if acl not in last], denying, sorted(last), [])
-    return Revocation(allowing, denying, [], sorted(last) if is_open is None else [])
+    if last and not await _may_allow_everyone(client, stored):
+        last = set()
+    return Revocation([acl for acl in allowing if acl not in last], denying, sorted(last))
 
 
 def last_of_resources(removals: Collection[Acl], stored: Iterable[Acl]) -> set[Acl]:
@@ -128,25 +121,56 @@ def _pattern(acl: Acl) -> ResourcePattern:
     return acl.resource_type, acl.pattern_type, acl.resource_name
 
 
-async def _allows_everyone(client: Client, stored: Iterable[Acl]) -> bool | None:
-    """Return whether a broker may allow what has no ACL, or None if the user cannot find out.
+async def _may_allow_everyone(client: Client, stored: Iterable[Acl]) -> bool:
+    """Return False if the brokers that respond are known to refuse what has no ACL."""
+    addresses, patterns = await client.brokers(), {*map(_pattern, stored)}
 
-    No request is refused, because brokers would log that.
-    """
-    if not await authorized.on_cluster(client, AclOperation.DESCRIBE_CONFIGS):
-        # This is no super user, so only that setting can show it a topic without ACLs.
-        patterns, topics = {*map(_pattern, stored)}, (await client.metadata(None)).topics
-        seen = [(AclResourceType.TOPIC, PatternType.LITERAL, x.name) for x in topics if x.name]
-        return any(covering(each).isdisjoint(patterns) for each in seen) or None
-    addresses = await client.brokers()
+    async def is_open(single: Client, address: Address) -> bool:
+        if await authorized.on_cluster(single, AclOperation.DESCRIBE_CONFIGS, address):
+            # Apache Kafka omits the setting unless it is set, and then hides its value.
+            own = await own_settings(single, address, addresses, [ALLOW_EVERYONE])
+            if value := own.get(ALLOW_EVERYONE, "false"):
+                return value.lower() == "true"
+        if await _hides_offsets(single, address, patterns):
+            return False
+        return not await _refuses_unknown(single, address, patterns)
 
-    async def setting(single: Client, address: Address) -> str:
-        # Apache Kafka omits the setting unless it is set, and then hides its value.
-        own = await own_settings(single, address, addresses, [ALLOW_EVERYONE])
-        return own.get(ALLOW_EVERYONE, "false").lower()
+    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), is_open)
+    known = [each for each in answers.values() if not isinstance(each, ClientError)]
+    return any(known) or not known
 
-    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), setting)
-    known = {each for each in answers.values() if not isinstance(each, ClientError)}
-    if "true" in known or not known:
-        return True
-    return None if "" in known else False
+
+def _has_no_acl(kind: AclResourceType, name: str, patterns: Collection[ResourcePattern]) -> bool:
+    return covering((kind, PatternType.LITERAL, name)).isdisjoint(patterns)
+
+
+async def _hides_offsets(
+    client: Client, address: Address, patterns: Collection[ResourcePattern]
+) -> bool:
+    """Return whether `__consumer_offsets` exists and has no ACL, but a broker does not list it.
+    Neither request is refused, so the audit log gets nothing."""
+    if not _has_no_acl(AclResourceType.TOPIC, CONSUMER_OFFSETS, patterns):
+        return False
+    of_leaders = wire.describe_coordinators.DescribeCoordinatorsRequest(topic=CONSUMER_OFFSETS)
+    found = await unless_lacking(client.send(address, of_leaders))
+    if found is None or min(found.leaders, default=-1) < 0:  # A new topic is not listed either.
+        return False
+    listed = await client.send(address, wire.metadata.MetadataRequest(topics=None))
+    return not listed.error_code and all(each.name != CONSUMER_OFFSETS for each in listed.topics)
+
+
+async def _refuses_unknown(
+    client: Client, address: Address, patterns: Collection[ResourcePattern]
+) -> bool:
+    """Return whether a broker refuses a resource that has no ACL, which it then logs. That tells
+    nothing if there are wildcards for both groups and transactional ids."""
+    name = f"?quorate-{secrets.token_hex(8)}"
+    if _has_no_acl(AclResourceType.GROUP, name, patterns):
+        of_groups = wire.describe_groups.DescribeGroupsRequest(groups=[name])
+        groups = (await client.send(address, of_groups)).groups
+        return any(each.error_code == ErrorCode.GROUP_AUTHORIZATION_FAILED for each in groups)
+    if _has_no_acl(AclResourceType.TRANSACTIONAL_ID, name, patterns):
+        of_ids = wire.describe_transactions.DescribeTransactionsRequest(transactional_ids=[name])
+        ids = (await client.send(address, of_ids)).transaction_states
+        return any(x.error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED for x in ids)
+    return False
