@@ -9,8 +9,8 @@ and abort when they exceed the `limits`. A format's libraries are imported when 
   and `errors`.
 - Avro is in `avro`, with `avro_types` and `avro_rules`. For its values, `avro_codecs` builds
   `avro_readers` and `avro_writers`, with the conversions of `avro_data` and `avro_defaults`.
-- JSON Schema is in `json_schema`, with `json_nodes`, `json_rules` and `json_flaws`. `json_text`
-  reads and writes JSON for all formats, and `floats` rounds its numbers.
+- JSON Schema is in `json_schema`, with `json_nodes`, `json_rules`, `patterns` and `json_flaws`.
+  `json_text` reads and writes JSON for all formats, and `floats` rounds its numbers.
 - Protobuf is in `protobuf`, with `protoc`, `protobuf_rules`, `protobuf_text` and `protobuf_data`.
 """
 

@@ -3,14 +3,12 @@
 The reader's schema has to accept all that the writer's permits. An object is *open* if it permits
 any additional property, *closed* if it permits none, and *partially open* if additional properties
 have a schema. The same holds for the items after a tuple. These rules do not compare
-formats other than those of numbers and times, nor ask whether alternatives or patterns overlap. A
-pattern for names that is rewritten is judged by examples.
+formats other than those of numbers and times, nor ask whether alternatives or patterns overlap.
 docs/reference/registry.md lists where the verdicts differ from Confluent's.
 """
 
 import math
 import re
-import string
 from collections.abc import Collection, Hashable, Iterator
 from dataclasses import dataclass, replace
 from fractions import Fraction
@@ -30,6 +28,7 @@ from partitions.clients.registry.formats.json_nodes import (
 from partitions.clients.registry.formats.json_text import compact
 from partitions.clients.registry.formats.limits import Budget
 from partitions.clients.registry.formats.number_types import CONNECT_TIMES, NUMBER_TYPES, holds
+from partitions.clients.registry.formats.patterns import is_covered
 
 _NUMBERS: Final = ("maximum", "minimum", "exclusiveMaximum", "exclusiveMinimum")
 _BOUNDS: Final = {
@@ -49,7 +48,6 @@ _KEEP_RULE: Final = "Keep that rule as it was, and check the rest in the applica
 _ANY: Final = JsonSchemaNode("any", "")
 _PATTERN_SIZE_MAX: Final = 1_000_000
 _PATTERN_SECONDS_MAX: Final = 2
-_WORDS_MAX: Final = 8
 
 
 @dataclass(frozen=True)
@@ -148,11 +146,11 @@ class JsonRules:
     def _is_only_rewritten(
         self, reader: JsonSchemaNode, writer: JsonSchemaNode, found: Collection[Break]
     ) -> bool:
-        """Return whether nothing is `found`, except a pattern that seems to match no less."""
+        """Return whether nothing is `found`, except a pattern that matches no less."""
         ours, theirs = reader.get("pattern", str), writer.get("pattern", str)
         if ours is None or theirs is None or [one.kind for one in found] != ["PATTERN_CHANGED"]:
             return not found
-        return not _matches_beyond(theirs, [ours], self.sides.budget)
+        return is_covered(theirs, [ours], matches, self.sides.budget)
 
     def _permits_all_names(self, names: JsonSchemaNode, writer: JsonSchemaNode) -> bool:
         """Return whether the object `writer` is closed, and `names` accepts all its properties."""
@@ -355,7 +353,7 @@ class JsonRules:
             places, further = [], _further_schema(writer) or _ANY
             if is_strict and (yield ours, further):
                 formers = [old for new, old in rewritten if new == pattern]
-                places += [further] if _matches_beyond(pattern, formers, budget) else []
+                places += [] if is_covered(pattern, formers, matches, budget) else [further]
             for name, theirs in writer.properties.items():
                 budget.look()
                 if matches(pattern, name):
@@ -368,7 +366,7 @@ class JsonRules:
         for pattern in lost if is_strict else ():
             theirs = writer.patterns[pattern]
             heirs = [new for new, old in rewritten if old == pattern]
-            if (yield further, theirs) and _matches_beyond(pattern, heirs, budget):
+            if (yield further, theirs) and not is_covered(pattern, heirs, matches, budget):
                 cause = f"does not fit what {self.sides.reader} permits in its place"
                 found.append(Break("PATTERN_PROPERTY_REMOVED", theirs.pointer, cause, _KEEP_RULE))
         return found
@@ -551,23 +549,6 @@ def _counterparts(
     )
     same = [(part, theirs[text]) for text, part in ours.items() if text in theirs]
     return [*zip(*changed, strict=False), *same]
-
-
-def _matches_beyond(pattern: str, others: Collection[str], budget: Budget) -> bool:
-    """Return whether there are no `others`, or a text is found that only `pattern` matches.
-
-    The texts that are tried consist of the pattern's own words, and of one further character.
-    """
-    if not others:
-        return True
-    words = list(dict.fromkeys(re.findall(r"(?<!\\)[\w-]+", pattern)))[:_WORDS_MAX]
-    stems = ["", *words, *(word + words[-1] for word in words)]
-    for stem, last in product(stems, ["", *string.ascii_letters, *string.digits, *"_-. "]):
-        budget.look()
-        text = stem + last
-        if text and matches(pattern, text) and not any(matches(one, text) for one in others):
-            return True
-    return False
 
 
 def _condition(node: JsonSchemaNode, outer: JsonSchemaNode | None) -> JsonSchemaNode:
