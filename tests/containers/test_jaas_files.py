@@ -53,6 +53,7 @@ ANN, BOB = server('user_ann="a"'), server('user_bob="b"')
         (f"/* {BOB} */ {ANN}", {"ann": "a"}),
         ("".join(f"// {line}\n" for line in BOB.splitlines()) + ANN, {"ann": "a"}),
         (f"{ANN} /* {BOB}", {"ann": "a"}),
+        (f"old-{BOB}{ANN}", {"ann": "a"}),
         (server('/ user_bob="b" };\n user_ann=a // "\n'), {"ann": "a"}),
         (f'Client {{ x optional note="KafkaServer {{}}"; }}; {ANN}', {"ann": "a"}),
         (f'Client {{ x required keyTab="${{user.home}}/k"; }}; {ANN}', {"ann": "a"}),

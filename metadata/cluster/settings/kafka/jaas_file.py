@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from metadata.cluster.settings.authentication.jaas import GAP, module_at
 
 _TOKEN: Final = re.compile(
-    r'(?<![\w.])(?P<quote>"?)(?P<name>(?:(?P<listener>[\w-]{1,64})\.)?KafkaServer)(?P=quote)'
+    r'(?<![\w.$*-])(?P<quote>"?)(?P<name>(?:(?P<listener>[\w-]{1,64})\.)?KafkaServer)(?P=quote)'
     rf"{GAP}(?P<opens>\{{{GAP})?"
     r"|/\*[\s\S]*?(?:\*/|\Z)|[/#][^\n\r]*"  # A single slash also begins a comment.
     r'|"(?:[^"\\\n\r]|\\.)*+"?'  # The end of the line also ends a string.
