@@ -40,6 +40,7 @@ DELAY_MS_MAX: Final = 3_600_000
 QUIET_MS: Final = 1000
 """A point before 0.14.0 counts as whole if no transaction was open, or had written this lately."""
 NOTHING: Final = Selection({}, {})
+_Found = dict[SourcePartition, list[TransactionPart]]
 
 
 class CutPartition(NamedTuple):
@@ -153,8 +154,11 @@ class _Cut:
         *,
         is_recorded: bool = False,
         since_ms: int = -1,
-    ) -> dict[SourcePartition, list[TransactionPart]]:
-        read = partial(StoredParts.in_batches, is_recorded=is_recorded, since_ms=since_ms)
+        has_sign: bool = False,
+    ) -> _Found:
+        read = partial(
+            StoredParts.in_batches, is_recorded=is_recorded, since_ms=since_ms, has_sign=has_sign
+        )
         works = {
             at: partial(read, self._stored[at], span, self._partitions[at].end, self._time_ms)
             for at, span in spans.items()
@@ -317,11 +321,28 @@ class _Cut:
         was_open = any(topic.watermarks for topic in upper.description.topics if topic.id in ids)
         may_be_quiet = self._is_point and upper.has_transactions is None and not was_open
         since_ms = self._time_ms - QUIET_MS if may_be_quiet else -1
+        found = await self._in_batches(spans, since_ms=since_ms)
+        if await self._may_split(found, was_open=was_open):
+            return True
+        if not self._sides(found)[1]:
+            return False
+        # A transaction after the cut may have begun in a partition whose last records are plain.
+        plain = {at: spans[at] for at, parts in found.items() if not parts}
+        found |= await self._in_batches(plain, has_sign=True)
+        return await self._may_split(found, was_open=was_open)
+
+    def _sides(self, found: _Found) -> tuple[set[tuple[int, int]], set[tuple[int, int]]]:
+        """Return the producers and their epochs before the cut, and those after it."""
         restored, others = set[tuple[int, int]](), set[tuple[int, int]]()
-        for at, parts in (await self._in_batches(spans, since_ms=since_ms)).items():
+        for at, parts in found.items():
             for part in parts:
                 side = restored if part.start < self._partitions[at].end else others
                 side.add((part.producer, part.epoch))
+        return restored, others
+
+    async def _may_split(self, found: _Found, *, was_open: bool) -> bool:
+        lower, upper, backup = self._lower, self._upper, self._backup
+        restored, others = self._sides(found)
         if not restored:
             return False
         if was_open:

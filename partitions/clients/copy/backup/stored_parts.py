@@ -93,12 +93,14 @@ class StoredParts:
         *,
         is_recorded: bool = False,
         since_ms: int = -1,
+        has_sign: bool = False,
     ) -> list[TransactionPart]:
         """Return the parts that the batches themselves show, in the segments of `span` that are
         near the offset `cut` or the time. With `is_recorded`, those with parts are passed over.
 
         Most partitions have no transactions. So the segments next to the cut are read first, and
-        others only if there is a sign of one. None is read if those are older than `since_ms`.
+        others only if there is a sign of one, or the caller `has_sign`. None is read if those are
+        older than `since_ms`.
         """
 
         async def parts_in(segment: BackupSegment) -> list[TransactionPart]:
@@ -116,7 +118,7 @@ class StoredParts:
         if all(segment.latest_ms < since_ms for segment in nearest):
             return []
         found = [part for segment in nearest for part in await parts_in(segment)]
-        if found or any(segment.has_parts for segment in chain()):
+        if has_sign or found or any(segment.has_parts for segment in chain()):
             for segment in chain():
                 if segment.size and _is_near(segment, time_ms) and segment not in nearest:
                     found += await parts_in(segment)

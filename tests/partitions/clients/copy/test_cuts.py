@@ -253,6 +253,23 @@ def test_an_earlier_releases_point_is_in_doubt_if_a_transaction_was_open():
     tell(story, settings=SETTINGS)
 
 
+def test_plain_records_do_not_hide_half_a_transaction_of_an_earlier_release(monkeypatch):
+    async def story(site):
+        teller = await Teller(site, 2).start()
+        await back_up_as_earlier_releases(site)
+        await teller.begin()
+        for _ in range(2):
+            await site.write("debits", bytes(3000))
+        within = await teller.moment()
+        await site.write("debits", bytes(3000))
+        await teller.finish()
+        await back_up_as_earlier_releases(site)
+        assert await teller.restored(within) is Doubt.UNRECORDED
+
+    monkeypatch.setattr(copier, "READ_BYTES", 2000)
+    tell(story, settings=SETTINGS)
+
+
 @pytest.mark.parametrize("back_up", [Site.backup, back_up_as_earlier_releases])
 def test_planning_does_not_read_a_topic_without_transactions_through(monkeypatch, back_up):
     read_segment, starts = stored_parts.read_segment, []
