@@ -232,6 +232,8 @@ each topic gets inherited settings as its own.
 the default only with DESCRIBE_CONFIGS on it.
 On Apache Kafka, `txn list --hanging` and `txn abort TOPIC` also need DESCRIBE on topic \
 `__transaction_state`.
+For a restore to [keep transactions whole](restores.md#when-a-transaction-may-be-split), \
+`backup create` also needs DESCRIBE on transactional id `*`.
 
 With all ACLs of its row, a command causes no refusal in the audit log, unless it looks at a \
 topic or group that you may not describe.
