@@ -132,12 +132,15 @@ class ProducerConnections:
                 known.connection = connection.id
                 known.believed = (*known.believed[1 - IN_FLIGHT_MAX :], fingerprint())
             return True
-        if known.believed and not is_next and fingerprint() not in known.believed:
+        if not known.believed or is_next:
+            return False
+        repeated = fingerprint()
+        if repeated not in known.believed:
             raise KafkaError(
                 ErrorCode.UNKNOWN_PRODUCER_ID,
                 "the transaction may have got a delayed batch of an aborted one: abort it",
             )
-        return False
+        return repeated != known.believed[-1]  # The batches after it are still to be compared.
 
     def _find(self, producer: Hashable, now_us: int) -> _Producer:
         known = self._producers.get(producer)

@@ -236,6 +236,16 @@ async def an_old_client_must_abort_if_a_delayed_batch_was_believed(world):
     assert await world.write(live, 1, b"second", version=KAFKAJS_PRODUCE) == ABORT
 
 
+async def an_old_client_must_abort_if_only_its_first_batch_equals_a_delayed_one(world):
+    dead = await world.connect(world.leader(TOPIC))
+    await world.next(commits=False)
+    assert await world.write(dead, 1, b"same", version=KAFKAJS_PRODUCE) == OK
+    assert await world.write(dead, 2, b"delayed", version=KAFKAJS_PRODUCE) == OK
+    live = await world.connect(world.leader(TOPIC))
+    assert await world.write(live, 1, b"same", version=KAFKAJS_PRODUCE) == OK
+    assert await world.write(live, 2, b"other", version=KAFKAJS_PRODUCE) == ABORT
+
+
 async def an_old_client_repeats_a_batch_that_was_believed(world):
     lost = await world.connect(world.leader(TOPIC))
     await world.next(commits=False)
@@ -463,7 +473,7 @@ MUTANTS = [
     ),
     (
         ProducerConnections.believes,
-        "fingerprint() not in known.believed",
+        "repeated not in known.believed",
         "False",
         an_old_client_must_abort_if_a_delayed_batch_was_believed,
     ),
