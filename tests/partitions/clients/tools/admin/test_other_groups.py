@@ -122,6 +122,8 @@ def test_a_group_that_reads_other_topics_goes_on(shop):
 def test_a_plain_topic_is_no_queue_even_beside_the_settings_of_a_former_one(shop):
     assert "no such queue" in shop.quorate("queue", "delete", "payroll").err
     shop.add_group("payroll")
+    assert shop.quorate("topic", "delete", "payroll").code == 0
+    assert shop.quorate("topic", "create", "payroll").code == 0
     assert delete(shop, "payroll")[0] == ["settings payroll"]
     assert "payroll" in topics_of(shop)
 
