@@ -181,8 +181,6 @@ def test_an_interrupted_run_reports_its_changes_and_is_continued(apply, monkeypa
         first = apply(FILE)
     assert first.code == ExitCode.FAILED
     rest = planned[len(json.loads(first.out or "[]")) :]
-    if not any(row[0] == "mails" for row in rest):  # The last step records the new queue's topic.
-        rest.append(("mails", "topic", None, "mails"))
     assert changes(apply(FILE)) == rest
 
 
