@@ -5,7 +5,7 @@ clients. Simulations run several brokers in one process.
 """
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
@@ -455,7 +455,7 @@ class Broker:
                 self.upkeep.compactions,
                 retention=self.upkeep.retention_sweep,
                 waiting_records=self.upkeep.waiting_records,
-                warnings=self.warnings,
+                warning_steps=self.warning_steps,
                 end_drain_wait=self._monitor.end_wait,
             ),
             coordinators=coordinators,
@@ -591,10 +591,13 @@ class Broker:
     def warnings(self) -> list[HealthWarning]:
         """Return the health problems that only this broker can know of. Problems with racks are not
         among them, since anyone can find those in the metadata."""
+        return [each for step in self.warning_steps() for each in step]
+
+    def warning_steps(self) -> Iterator[list[HealthWarning]]:
+        """Yield the `warnings` in steps, each of which walks over the partitions at most once."""
         node, now_s = self.me.node, self.engine.reactor.wall_ms() / 1000
-        hangs, delays = self.slow_disk.watch.hangs, self.delay_partitions.health()
-        links = self._links
-        return [
+        hangs, links = self.slow_disk.watch.hangs, self._links
+        yield [
             *self._outages(),
             *of_refusals(self.identities.refusals()),
             *self.slowness.warnings(),
@@ -602,7 +605,9 @@ class Broker:
             *of_draining(node, self.draining, self._monitor.decision.wait_us),
             *of_disk(node, hangs=hangs, is_behind=self.engine.write_back.is_held_back),
             *self._filling(),
-            *of_compactions(node, self.upkeep.compactions, self.manager.replicas),
+        ]
+        yield [*of_compactions(node, self.upkeep.compactions, self.manager.replicas)]
+        yield [
             *self._lacking_redundancy(),
             *of_moves(self.control.reconciler.stuck(), self.control.reconciler.incomplete()),
             *of_idle_delays(
@@ -615,6 +620,8 @@ class Broker:
             *self._clocks.warnings(),
             *self._group_sources.warnings(),
             *of_addresses(node, self.peers.outdated()),
+        ]
+        yield [
             *of_share_groups(
                 *(node, self.metadata.image, self.services.share_leader),
                 self.services.coordinators.share_states,
@@ -622,8 +629,10 @@ class Broker:
             *of_dead_letters(
                 self.services.dead_letters.stuck(), self.metadata.image, self.services.share_leader
             ),
-            *of_retention(self.upkeep.retention_sweep.held()),
-            *self.lag_watch.risks.warnings(),
+        ]
+        yield [*of_retention(self.upkeep.retention_sweep.held()), *self.lag_watch.risks.warnings()]
+        delays = self.delay_partitions.health()
+        yield [
             *of_delay_topics(delays.problems),
             *of_delay_topic_contents(delays.keeping, delays.lacking_partitions),
         ]

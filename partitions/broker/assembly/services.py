@@ -204,10 +204,10 @@ class ConfigAccess:
         *,
         retention: RetentionSweep,
         waiting_records: RecordAges,
-        warnings: Callable[[], list[HealthWarning]],
+        warning_steps: Callable[[], Iterable[list[HealthWarning]]],
         end_drain_wait: Callable[[], None],
     ) -> None:
-        self._warnings, self.end_drain_wait = warnings, end_drain_wait
+        self._warning_steps, self.end_drain_wait = warning_steps, end_drain_wait
         self._live = settings
         self._image = image
         self._topic_entries: TopicEntries | None = None
@@ -255,9 +255,9 @@ class ConfigAccess:
         url = self._objects.url
         return None if url is None else self._objects.at(url)
 
-    def warnings(self) -> list[HealthWarning]:
+    def warning_steps(self) -> Iterable[list[HealthWarning]]:
         """Return the health problems that only this broker can know of."""
-        return self._warnings()
+        return self._warning_steps()
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         """Let a partition whose uploads have stopped continue, as `Tiering.resume` does. Returns

@@ -6,7 +6,7 @@ groups that this broker leads, and `Redundancy.risks` asks all brokers. Both jud
 hears: those that stay must be able to elect a leader among themselves.
 """
 
-from collections.abc import Callable, Collection, Iterator, Set
+from collections.abc import Callable, Collection, Iterable, Iterator, Set
 from enum import Enum
 from functools import cache, partial
 from typing import Final, NamedTuple
@@ -23,6 +23,7 @@ from partitions.broker.replicas.reliability import find_flaw, status_flaw
 from raftlog.cbor_schema import Int, Items, tuple_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.reachability import WELL
+from raftlog.time_slices import slices
 from raftlog.types import METADATA_GROUP, ReplicaId, Role
 
 ASK_US: Final = 2_000_000
@@ -131,16 +132,18 @@ class Redundancy:
         self._min_insync = min_insync
         rpc.serve(OPERATION, _NODES, self._serve)
 
-    def lagging(self) -> list[Lag]:
-        """Return the Raft groups led here that have replicas which are not in sync. During a
-        reassignment, `_expected_replicas` decides which replicas count."""
-        image, found = self._image(), []
-        for group in self._led():
-            members = _expected_replicas(image, group.id, group.node.configuration.voters)
-            behind = [each for each in members if not is_in_sync(self._engine, group, each)]
-            if behind and (name := _name(image, group.id)):
-                found.append(Lag(*name, tuple(behind)))
-        return found
+    def lagging(self, at_once: int) -> Iterator[list[Lag]]:
+        """Yield the Raft groups led here that have replicas which are not in sync, in steps that
+        each examine `at_once` groups. During a reassignment, `_expected_replicas` decides which
+        replicas count."""
+        for numbers in slices(list(self._engine.groups), at_once):
+            image, found = self._image(), []
+            for group in self._led(numbers):
+                members = _expected_replicas(image, group.id, group.node.configuration.voters)
+                behind = [each for each in members if not is_in_sync(self._engine, group, each)]
+                if behind and (name := _name(image, group.id)):
+                    found.append(Lag(*name, tuple(behind)))
+            yield found
 
     def risks(
         self,
@@ -177,9 +180,9 @@ class Redundancy:
                 take(RpcAnswer(error=UNREACHABLE))
                 take_links(RpcAnswer(error=UNREACHABLE))
 
-    def _led(self) -> Iterator[Group]:
-        for group in self._engine.groups.values():
-            if group.node.role is Role.LEADER and group.node.confirmed:
+    def _led(self, numbers: Iterable[int]) -> Iterator[Group]:
+        for group in map(self._engine.groups.get, numbers):
+            if group is not None and group.node.role is Role.LEADER and group.node.confirmed:
                 yield group
 
     def _serve(self, sender: ReplicaId, nodes: Collection[int], on_answer: OnAnswer) -> None:
@@ -188,7 +191,7 @@ class Redundancy:
         waiting: list[list[object]] = []
         too_few: list[int] = []
         minimum = self._minimums(image)
-        for group in self._led():
+        for group in self._led(self._engine.groups):
             behind = self._missed(group, minimum(group.id), nodes)
             if behind is None:
                 too_few.append(group.id)

@@ -594,7 +594,7 @@ class FakeServices(BrokerServices):
     def end_drain_wait(self):
         pass
 
-    def warnings(self):
+    def warning_steps(self):
         return []
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:

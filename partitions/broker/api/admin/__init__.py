@@ -13,5 +13,5 @@ the metadata, except for its disk and its loggers, which only the broker itself 
 - What retention keeps: `queues`, `retention`.
 - The age of groups' lag: `record_ages`.
 - Delay topics: the folder `delays`, and `new_delay_topics`.
-- Shared by these handlers: `services`, `hidden_topics`.
+- Shared by these handlers: `services`, `hidden_topics`, `reports`.
 """

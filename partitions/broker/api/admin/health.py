@@ -1,12 +1,13 @@
 """Handles our own requests DescribeHealth (`cluster status`) and EndDrainWait (`broker drain`)."""
 
-from collections.abc import Iterator, Set
+from collections.abc import Generator, Iterator, Set
 
 from metadata.cluster.image import Topic
 from metadata.input.partition_names import hidden_number
+from partitions.broker.api.admin import reports
 from partitions.broker.api.admin.hidden_topics import TopicFilter
 from partitions.broker.api.admin.services import AdminServices
-from partitions.broker.api.framework.context import RequestContext
+from partitions.broker.api.framework.context import Answer, RequestContext
 from partitions.broker.security import CLUSTER, Operation
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.health_causes import (
@@ -15,17 +16,19 @@ from partitions.protocol.health_causes import (
     OF_LAYOUT,
     OUTAGES,
     HealthCause,
+    HealthWarning,
     missing_listener,
     told,
 )
 from partitions.protocol.wire import describe_health as schema
 from partitions.protocol.wire import end_drain_wait
 from raftlog.boundary import boundary_of
+from raftlog.time_slices import slices
 
 
 def describe(
     services: AdminServices, context: RequestContext, request: schema.DescribeHealthRequest
-) -> schema.DescribeHealthResponse:
+) -> Answer[schema.DescribeHealthResponse]:
     """Handle DescribeHealth, which reports the cluster's health as this broker knows it, without
     asking other brokers.
 
@@ -35,18 +38,7 @@ def describe(
     sees_details = services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     if not sees_details:
         services.access.require(context, Operation.DESCRIBE, CLUSTER)
-    shown = TopicFilter(services, context)
-    health = _health(services, shown)
-    if not sees_details:
-        _remove_details(health)
-    lacking = missing_listener(services.image(), context.listener)
-    findings = [schema.HealthFinding(cause=MISSING_LISTENER, message=text) for text in lacking]
-    health.warnings = [*health.warnings, *findings]
-    if context.api_version >= 1:
-        hidden = _hidden_topics(services, shown)
-        health.hidden_topics = len(hidden)
-        health.hidden_partitions = list(_partitions(services, hidden))
-    return health
+    return reports.answer(services, context, "health", _health(services, context, sees_details))
 
 
 def end_wait(
@@ -59,31 +51,56 @@ def end_wait(
     return end_drain_wait.EndDrainWaitResponse()
 
 
-def _health(services: AdminServices, shown: TopicFilter) -> schema.DescribeHealthResponse:
-    faults = [each for each in boundary_of(services.reactor).faults() if each.is_recent]
-    warnings = list(told(services.node_id, services.configs.warnings(), shown.allows))
+def _health(
+    services: AdminServices, context: RequestContext, sees_details: bool
+) -> Generator[None, None, schema.DescribeHealthResponse]:
+    health = schema.DescribeHealthResponse(node_id=services.node_id)
+    shown, found = TopicFilter(services, context), list[HealthWarning]()
+    for step in services.configs.warning_steps():
+        found += step
+        yield
+    hidden: list[Topic] = []
+    for topics in slices(services.image().topics.values(), reports.PARTITIONS_PER_PASS):
+        hidden += [topic for topic in topics if not shown.allows(topic.name)]
+        yield
+    _add_findings(services, health, list(told(services.node_id, found, shown.allows)))
+    health.tiering_problem = services.configs.tiering_problem() or None
+    if health.tiering_problem and hidden:
+        # The text may quote the object store, whose keys contain the names of topics.
+        health.tiering_problem = (
+            "tiered storage fails; `quorate topic describe` says why, for the topics that you may "
+            "describe"
+        )
+    if not sees_details:
+        _remove_details(health)
+    lacking = missing_listener(services.image(), context.listener)
+    findings = [schema.HealthFinding(cause=MISSING_LISTENER, message=text) for text in lacking]
+    health.warnings = [*health.warnings, *findings]
+    if context.api_version >= 1:
+        partitions: list[schema.HiddenPartition] = []
+        for some in slices(_partitions(services, hidden), reports.PARTITIONS_PER_PASS):
+            partitions += some
+            yield
+        health.hidden_topics, health.hidden_partitions = len(hidden), partitions
+    return health
 
+
+def _add_findings(
+    services: AdminServices,
+    health: schema.DescribeHealthResponse,
+    warnings: list[tuple[HealthCause, str]],
+) -> None:
     def among(causes: Set[HealthCause]) -> list[schema.HealthFinding]:
         found = [(cause, text) for cause, text in warnings if cause in causes]
         return [schema.HealthFinding(cause=cause.value, message=text) for cause, text in found]
 
-    tiering_problem = services.configs.tiering_problem() or None
-    if tiering_problem and _hidden_topics(services, shown):
-        # The text may quote the object store, whose keys contain the names of topics.
-        tiering_problem = (
-            "tiered storage fails; `quorate topic describe` says why, for the topics that you may "
-            "describe"
-        )
-    return schema.DescribeHealthResponse(
-        node_id=services.node_id,
-        stores_nothing=bool(among({HealthCause.DISK}))
-        or not services.partitions.has_space_to_follow,
-        outages=among(OUTAGES),
-        degradations=among(DEGRADATIONS),
-        faults=[schema.HealthFinding(cause=each.place, message=each.sentence()) for each in faults],
-        warnings=among(set(HealthCause) - OUTAGES - DEGRADATIONS),
-        tiering_problem=tiering_problem,
-    )
+    faults = [each for each in boundary_of(services.reactor).faults() if each.is_recent]
+    has_space = services.partitions.has_space_to_follow
+    health.stores_nothing = bool(among({HealthCause.DISK})) or not has_space
+    health.outages = among(OUTAGES)
+    health.degradations = among(DEGRADATIONS)
+    health.faults = [schema.HealthFinding(cause=x.place, message=x.sentence()) for x in faults]
+    health.warnings = among(set(HealthCause) - OUTAGES - DEGRADATIONS)
 
 
 def _remove_details(health: schema.DescribeHealthResponse) -> None:
@@ -94,10 +111,6 @@ def _remove_details(health: schema.DescribeHealthResponse) -> None:
         health.faults = [schema.HealthFinding(cause="", message=text)]
     if health.tiering_problem:
         health.tiering_problem = f"tiered storage fails; {more}"
-
-
-def _hidden_topics(services: AdminServices, shown: TopicFilter) -> list[Topic]:
-    return [topic for topic in services.image().topics.values() if not shown.allows(topic.name)]
 
 
 def _partitions(services: AdminServices, topics: list[Topic]) -> Iterator[schema.HiddenPartition]:

@@ -14,12 +14,13 @@ A topic that the user may not describe is called `(hidden)`.
 Apache Kafka answers both names with UNKNOWN_TOPIC_OR_PARTITION.
 """
 
-from collections.abc import Iterable
+from collections.abc import Generator, Iterable
 from typing import Final
 
+from partitions.broker.api.admin import reports
 from partitions.broker.api.admin.hidden_topics import TopicFilter
 from partitions.broker.api.admin.services import AdminServices
-from partitions.broker.api.framework.context import CancellablePending, RequestContext
+from partitions.broker.api.framework.context import Answer, CancellablePending, RequestContext
 from partitions.broker.replicas.redundancy import QUORUMS, RiskCause, StopRisk
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import describe_quorum as schema
@@ -35,11 +36,19 @@ CODES: Final = {
 _UNKNOWN: Final = -1
 
 
-def lagging(services: AdminServices, context: RequestContext) -> schema.DescribeQuorumResponse:
+def lagging(
+    services: AdminServices, context: RequestContext
+) -> Answer[schema.DescribeQuorumResponse]:
     """List the Raft groups that this broker leads and in which a replica is out of sync."""
-    found = services.partitions.redundancy.lagging()
-    partitions = [(lag.topic, _partition(lag.partition, lag.behind)) for lag in found]
-    return _response(TopicFilter(services, context), partitions)
+
+    def steps() -> Generator[None, None, schema.DescribeQuorumResponse]:
+        partitions = []
+        for found in services.partitions.redundancy.lagging(reports.PARTITIONS_PER_PASS):
+            partitions += [(lag.topic, _partition(lag.partition, lag.behind)) for lag in found]
+            yield
+        return _response(TopicFilter(services, context), partitions)
+
+    return reports.answer(services, context, LAGGING, steps())
 
 
 def needing(

@@ -36,3 +36,4 @@ class AdminServices(BaseServices):
     store_view: Callable[[], StoreQuorumView | None]
     client_traffic: ClientTraffic
     listing_queue: ResponseQueue = field(default_factory=ResponseQueue)
+    report_queue: ResponseQueue = field(default_factory=ResponseQueue)

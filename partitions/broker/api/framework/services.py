@@ -282,8 +282,9 @@ class Configs(Protocol):
     def end_drain_wait(self) -> None:
         """Stop draining for the causes that are gone, without the usual wait."""
 
-    def warnings(self) -> Sequence[HealthWarning]:
-        """Return the problems that this broker has noticed while running, for the health report."""
+    def warning_steps(self) -> Iterable[Sequence[HealthWarning]]:
+        """Return the problems that this broker has noticed while running, for the health report.
+        Other work may run between two steps."""
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         """Restart the uploads to the object store for a partition that this broker leads, after

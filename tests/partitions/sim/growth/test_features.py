@@ -5,6 +5,7 @@ from functools import partial
 
 import pytest
 
+from partitions.broker.api.admin import reports
 from partitions.broker.api.discovery import metadata
 from partitions.broker.delays import starts
 from partitions.broker.ops import tiering
@@ -27,6 +28,7 @@ LINES_PER_REPLICA = 100_000 * LINES_PER_US // 50_000
 """A step that grows by this much reaches 100 ms at 50,000 replicas."""
 SLICES = [
     (metadata, "PARTITIONS_PER_PASS"),
+    (reports, "PARTITIONS_PER_PASS"),
     (service, "REPLICAS_PER_PASS"),
     (starts, "STARTS_PER_TURN"),
     (tiering, "PAUSE_EVERY"),
@@ -42,8 +44,10 @@ OTHER_SLICES = {
     "deliveries": 20_000,
     "deletion": 50_000,
     "metrics": 20_000,
+    "cluster status": 6_000,
 }
-"""Up to these lines, steps may grow by work that `test_steps` covers, such as checkpoints."""
+"""Up to these lines, steps may grow by work that `test_steps` covers, such as checkpoints, or the
+encoding of a Metadata response."""
 
 
 def measure(size):
