@@ -147,7 +147,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 LONG = (
     *("test_jepsen.py", "test_former_directories.py", "test_mutants.py", "test_bounds.py"),
-    "test_operate.py",
+    *("test_operate.py", "test_interruptions.py", "test_swarm.py"),
 )
 """Modules that begin first: at the end, the other processes would wait for one of them."""
 
