@@ -22,8 +22,6 @@ GUIDE_WORDS_MAX = 1_320
 """A guide has about 1,200 words at most. This allows a tenth more."""
 ALL_GUIDES_WORDS_MAX = 50_000
 ON_UPGRADES = {ROOT / "CHANGELOG.md", DOCS / "operate/upgrade.md", OLD_RELEASES}
-PERFORMANCE = DOCS / "reference/performance.md"
-"""A figure has to name the release on which it was measured."""
 EARLIER = {release.version for release in RELEASES} - {__version__}
 
 
@@ -46,7 +44,7 @@ def test_all_guides_together_are_short():
 
 
 def test_only_the_pages_on_upgrades_name_an_earlier_release():
-    pages = sorted({*ROOT.glob("*.md"), *DOCS.rglob("*.md")} - ON_UPGRADES - {PERFORMANCE})
+    pages = sorted({*ROOT.glob("*.md"), *DOCS.rglob("*.md")} - ON_UPGRADES)
     named = {
         str(x.relative_to(ROOT)): earlier_releases(x.read_text(encoding="utf-8")) for x in pages
     }
