@@ -11,10 +11,11 @@ pytestmark = pytest.mark.sim
 
 
 def test_faults_and_warnings_arrive(monkeypatch):
+    warning = HealthWarning(HealthCause.RACK, "a\nb")
     cluster, client = started()
     for each in cluster.running():
         configs = each.broker.services.for_admin.configs
-        monkeypatch.setattr(configs, "_warnings", lambda: [HealthWarning(HealthCause.RACK, "a\nb")])
+        monkeypatch.setattr(configs, "warning_steps", lambda: [[warning]])
         monkeypatch.setattr(configs, "tiering_problem", lambda: "no bucket")
         with watching(expected="duty test"):
             each.broker.engine.boundary.contain("duty test", KeyError())
