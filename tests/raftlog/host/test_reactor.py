@@ -136,7 +136,10 @@ async def most_steps_between_reads(go_on) -> int:
     def step() -> None:
         nonlocal steps_left
         steps_left -= 1
+        began_us = reactor.now_us()
         sending.send(b"x")
+        while reactor.now_us() == began_us:
+            pass  # Otherwise the next step would be due together with this one.
         if steps_left:
             go_on(reactor, step)
 
