@@ -194,6 +194,7 @@ class Normalizer:
                 marker = parse_end_txn_marker(data[: header.size])
                 epoch = self._plain({"coordinator_epoch"}, "", marker.coordinator_epoch)
                 batch["records"] = [(*each[:3], epoch) for each in batch["records"]]
+                batch["base_sequence"] = max(-1, header.base_sequence)  # It has our number.
             batches[f"[{len(batches)}]"] = batch
             data = data[header.size :]
         return batches

@@ -2,11 +2,13 @@
 
 from collections import Counter
 from functools import partial
+from itertools import count
 from random import Random
 from typing import Any
 
+from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
-from tests.interop.comparison.client import Client, Topic
+from tests.interop.comparison.client import TRANSIENT, Client, Topic, errors
 from tests.interop.comparison.families import partitions
 from tests.interop.comparison.families.choices import UNKNOWN_ID
 from tests.interop.comparison.run import Family
@@ -122,7 +124,16 @@ class Producer:
         }
         topics = [{"name": self.topic.name, "topic_id": self.topic.id, "partitions": [offset]}]
         fields = {"group_id": self.group, "topics": topics, **fields}
-        self.call(ApiKey.TXN_OFFSET_COMMIT, identity, **fields)
+        refusals = count()
+
+        def is_final(response: Any) -> bool:
+            """Before version 2, this error asks for the one repetition after an abort."""
+            found = set(errors(response))
+            if ErrorCode.UNKNOWN_TOPIC_OR_PARTITION in found and not next(refusals):
+                return False
+            return TRANSIENT.isdisjoint(found)
+
+        self.call(ApiKey.TXN_OFFSET_COMMIT, identity, **{"until": is_final, **fields})
 
     def write_offsets(self, **fields: Any) -> None:
         """As a client does it."""
