@@ -27,7 +27,6 @@ server.launch(lambda: {preload})
 if sys.argv[1] == "child":
     resource.setrlimit(resource.RLIMIT_NOFILE, (int(sys.argv[2]), 200))
     print(json.dumps({{
-        "parent": os.getppid(),
         "leads": os.getsid(0) == os.getpid(),
         "random": random.random(),
         "descriptors": len(os.listdir("/proc/self/fd")) - 1,
@@ -63,18 +62,19 @@ def test_each_process_is_a_child_with_its_own_state(tmp_path):
     body = """
 threading.Thread(target=time.sleep, args=(60,), daemon=True).start()
 first, second = start(100), start(150)
+assert {str(first.pid), str(second.pid)} <= set(children())
 said = [output(100), output(150)]
 limits = [resource.prlimit(each.pid, resource.RLIMIT_NOFILE)[0] for each in (first, second)]
 shown = system.describe(first.pid).arguments
 first.stdin.close()
 second.send_signal(signal.SIGKILL)
-print(json.dumps([os.getpid(), said, limits, shown, first.wait(30), second.wait(30)]))
+print(json.dumps([said, limits, shown, first.wait(30), second.wait(30)]))
 """
     done = supervise(tmp_path, body, before="os.set_inheritable(os.open('.', os.O_RDONLY), True)")
     assert done.stderr == ""
-    supervisor, said, limits, shown, *statuses = json.loads(done.stdout)
+    said, limits, shown, *statuses = json.loads(done.stdout)
     assert len({each.pop("random") for each in said}) == 2
-    expected = {"parent": supervisor, "leads": True, "descriptors": 3, "directory": str(tmp_path)}
+    expected = {"leads": True, "descriptors": 3, "directory": str(tmp_path)}
     assert said == [expected] * 2
     assert (limits, statuses) == ([100, 150], [7, -9])
     assert shown == launcher.quorate("child", "100")
