@@ -194,7 +194,8 @@ class Normalizer:
                 marker = parse_end_txn_marker(data[: header.size])
                 epoch = self._plain({"coordinator_epoch"}, "", marker.coordinator_epoch)
                 batch["records"] = [(*each[:3], epoch) for each in batch["records"]]
-                batch["base_sequence"] = max(-1, header.base_sequence)  # It has our number.
+                # quorate stores the transaction's number here, negated. Kafka has -1.
+                batch["base_sequence"] = max(-1, header.base_sequence)
             batches[f"[{len(batches)}]"] = batch
             data = data[header.size :]
         return batches

@@ -2,7 +2,6 @@
 
 from collections import Counter
 from functools import partial
-from itertools import count
 from random import Random
 from typing import Any
 
@@ -29,6 +28,7 @@ class Producer:
         self.random, self.client, self.topic = random, client, topic
         self.name, self.group = client.name(suffix), client.name("group")
         self.is_new = random.random() < 0.5
+        self.has_aborted = False
         self.identities: list[Identity] = []
         self.sequences: Counter[tuple[Identity, int]] = Counter()
 
@@ -124,16 +124,18 @@ class Producer:
         }
         topics = [{"name": self.topic.name, "topic_id": self.topic.id, "partitions": [offset]}]
         fields = {"group_id": self.group, "topics": topics, **fields}
-        refusals = count()
+        may_repeat = self.has_aborted
 
         def is_final(response: Any) -> bool:
             """Before version 2, this error asks for the one repetition after an abort."""
+            nonlocal may_repeat
             found = set(errors(response))
-            if ErrorCode.UNKNOWN_TOPIC_OR_PARTITION in found and not next(refusals):
+            if may_repeat and ErrorCode.UNKNOWN_TOPIC_OR_PARTITION in found:
+                may_repeat = False
                 return False
             return TRANSIENT.isdisjoint(found)
 
-        self.call(ApiKey.TXN_OFFSET_COMMIT, identity, **{"until": is_final, **fields})
+        self.call(ApiKey.TXN_OFFSET_COMMIT, identity, until=is_final, **fields)
 
     def write_offsets(self, **fields: Any) -> None:
         """As a client does it."""
@@ -145,6 +147,7 @@ class Producer:
         commits = self.random.random() < 0.5 if commits is None else commits
         when = "a commit with an outdated epoch" if commits and identity else ""
         self._take(self.call(ApiKey.END_TXN, identity, when=when, committed=commits))
+        self.has_aborted |= not commits
         self.describe()
 
     def describe(self, transient: str = "Prepare", when: str = "") -> str:
