@@ -23,6 +23,14 @@ def test_each_module_has_a_case_in_ci_or_a_reason(collected):
     assert excused & in_ci == set(), "remove these from soak_only.txt"
 
 
+def test_no_case_that_is_meant_for_the_soak_is_a_guard(collected):
+    cases = [each for each in collected if hasattr(each, "callspec")]
+    meant = [each for each in cases if any(mark.name == "soak" for mark in each.callspec.marks)]
+    assert meant
+    in_ci = [each.nodeid for each in meant if levels.level_of(each) != "soak"]
+    assert in_ci == [], "the test or its module is marked `guard`: mark its cases instead"
+
+
 def test_each_step_imports_the_modules_of_all_its_tests(collected):
     script = runpy.run_path(str(levels.ROOT / ".ci/checks.py"))
     commands = [each for level in script["LEVELS"] for each in script["steps_of"](level).values()]

@@ -20,3 +20,12 @@ def first(
         case if number < count else pytest.param(case, marks=rest)
         for number, case in enumerate(cases)
     ]
+
+
+def guards(count: int, cases: Iterable[object]) -> list[object]:
+    """Like `first`, but the first cases are guards. On the test itself, that marker would bring
+    all cases into CI."""
+    return [
+        pytest.param(case, marks=pytest.mark.guard if number < count else pytest.mark.soak)
+        for number, case in enumerate(cases)
+    ]

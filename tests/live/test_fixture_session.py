@@ -147,7 +147,7 @@ kafka_settings =
 """
 
 
-@pytest.mark.guard
+@pytest.mark.soak
 def test_settings_of_the_session_and_of_marks(project, monkeypatch):
     monkeypatch.setenv("QUORATE_NUM_PARTITIONS", "9")
     (project / "test_options.py").write_text(OPTIONS)
@@ -236,7 +236,7 @@ def test_transaction(kafka, transactional, seconds):
 """
 
 
-@pytest.mark.guard
+@pytest.mark.soak
 def test_members_that_tests_leave_are_removed_and_the_application_stays(project):
     (project / "test_left.py").write_text(LEFT_BEHIND)
     said = run(project, "test_left.py", "-p", "no:randomly", limit_s=SESSION_S).stdout
@@ -297,7 +297,7 @@ class TestOverridden(UsesKafka):
 """
 
 
-@pytest.mark.guard
+@pytest.mark.soak
 @pytest.mark.parametrize("plugin", [(), ("-p", "no:quorate")], ids=["plugin", "only-fixtures"])
 def test_kafka_works_beside_fixtures_named_kafka_broker(project, plugin):
     (project / "test_names.py").write_text(NAMES)
@@ -403,7 +403,7 @@ def run_at_port(project, port, *arguments, conftest="", tests=FIXED):
     return run(project, "test_fixed.py", *arguments, limit_s=SESSION_S)
 
 
-@pytest.mark.guard
+@pytest.mark.soak
 @pytest.mark.parametrize(("arguments", "count"), [((), 4), (("-n1", "-k", "without"), 2)])
 def test_a_fixed_port_leads_to_the_cluster_of_the_session(project, arguments, count, monkeypatch):
     monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
@@ -428,7 +428,7 @@ def test_faults(kafka):
 """
 
 
-@pytest.mark.guard
+@pytest.mark.soak
 def test_a_computed_mark_restarts_the_brokers_at_a_fixed_port(project):
     done = run_at_port(project, free_ports.pick(1)[0], "-W", "error", tests=COMPUTED)
     said = done.stdout + done.stderr
@@ -449,13 +449,18 @@ def test_plain(kafka):
 """
 
 
-@pytest.mark.guard
 @pytest.mark.parametrize(
     ("named", "arguments", "size", "note"),
     [
-        (1, "-n1", 1, "test_plain ran with brokers=1 instead of 3, because test_fixed.py::test_na"),
-        (5, "-k plain -o kafka_cluster_size=1", 1, ""),
-        (1, "-k plain", 3, "restart empty"),
+        pytest.param(
+            1,
+            "-n1",
+            1,
+            "test_plain ran with brokers=1 instead of 3, because test_fixed.py::test_na",
+            marks=pytest.mark.guard,
+        ),
+        pytest.param(5, "-k plain -o kafka_cluster_size=1", 1, "", marks=pytest.mark.soak),
+        pytest.param(1, "-k plain", 3, "restart empty", marks=pytest.mark.soak),
         pytest.param(99, "-k plain", 3, "restart empty", marks=pytest.mark.soak),
     ],
 )

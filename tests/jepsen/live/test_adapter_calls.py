@@ -11,9 +11,9 @@ from jepsen.live import runs
 from tests.kits.isolation import python_path
 from tests.kits.live.cluster import ROOT
 from tests.kits.live.waiting import wait_for
-from tests.kits.soak import first
+from tests.kits.soak import guards
 
-pytestmark = [pytest.mark.live, pytest.mark.guard]
+pytestmark = pytest.mark.live
 
 ADAPTER = """
 import contextlib, itertools, os, signal, sqlite3, threading, time
@@ -101,7 +101,7 @@ def is_running(pid):
         return False
 
 
-@pytest.mark.parametrize("case", first(5, CASES), ids=lambda case: "-".join(case[:2]))
+@pytest.mark.parametrize("case", guards(5, CASES), ids=lambda case: "-".join(case[:2]))
 def test_the_run_and_its_nodes_end(tmp_path, case):
     method, how, code, said = case
     (tmp_path / "ids.py").write_text(ADAPTER.replace("METHOD", method).replace("HOW", how))

@@ -7,16 +7,14 @@ from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 from partitions.protocol.records import split_batches
 from partitions.testing import SimCluster
 from partitions.testing.transactions import SimCommitter
+from tests.kits.soak import guards
 from tests.partitions.sim.topic_kit import SECOND_US
 
 ABORTED, COMMITTED, BUSY = [TopicPartition("input", number) for number in range(3)]
 GROUP = SimCommitter("application")
 
 
-@pytest.mark.guard
-@pytest.mark.parametrize(
-    "seed", [1, *[pytest.param(n, marks=pytest.mark.soak) for n in range(2, 9)]]
-)
+@pytest.mark.parametrize("seed", guards(1, range(1, 9)))
 def test_a_replica_that_left_during_transactions_becomes_the_coordinator(seed):
     cluster = SimCluster(seed, settings={"offsets.topic.num.partitions": "1"})
     cluster.start()

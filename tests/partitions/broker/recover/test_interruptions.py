@@ -27,7 +27,7 @@ from tests.kits.broker.recovery import (
     read_from,
 )
 from tests.kits.interruptions import Recovery, interrupt_everywhere
-from tests.kits.soak import first
+from tests.kits.soak import guards
 from tests.partitions.broker.recover.stopped import COUNT, PATH, served, start, stopped, write
 from tests.partitions.broker.replicas.returning import earlier_release
 from tests.releases import RELEASES, unpack
@@ -134,16 +134,16 @@ def test_no_record_is_lost(kind, references, recycled, again):
     assert len(records) == COUNT - (kind is a_salvage)
 
 
-@pytest.mark.parametrize("release", first(1, RELEASES), ids=lambda release: release.commit)
-@pytest.mark.guard
+@pytest.mark.parametrize(
+    "release", guards(2, [RELEASES[-1], *RELEASES[:-1]]), ids=lambda release: release.commit
+)
 def test_the_first_start_on_a_directory_of_a_release(release, tmp_path, monkeypatch):
     monkeypatch.setattr("partitions.testing.broker.node_of", lambda host: 1)
     unpack(release.commit, tmp_path)
     interrupt_everywhere(Recovery(read_from(tmp_path / "broker"), start, served), 0.25)
 
 
-@pytest.mark.guard
-@pytest.mark.parametrize("again", first(1, [5, None]))
+@pytest.mark.parametrize("again", guards(1, [5, None]))
 def test_a_restore_of_the_store(again):
     interrupt_everywhere(a_restore(), again)
 

@@ -30,8 +30,9 @@ from partitions.clients.tools.registry_client.connecting import registry_of
 from raftlog import launcher
 from tests.kits.clients.schema_formats import record
 from tests.kits.clients.tables import integer, target_of, text
+from tests.kits.soak import guards
 
-pytestmark = [pytest.mark.live, pytest.mark.guard]
+pytestmark = pytest.mark.live
 
 PATIENCE_S = 60
 NAMES = ["Deposit", "Withdrawal", "Fee"]
@@ -108,9 +109,7 @@ class EventType:
         )
 
 
-@pytest.mark.parametrize(
-    "seed", [0, 1, 2, *(pytest.param(n, marks=pytest.mark.soak) for n in range(3, 12))]
-)
+@pytest.mark.parametrize("seed", guards(3, range(12)))
 def test_a_copy_of_decoded_records_has_their_types_and_fields(dev, run, seed):
     random = Random(seed)
     source = f"source{seed}"
@@ -172,6 +171,7 @@ OPEN = {"type": "object", "properties": {"a": {"type": "string"}}}
 GROWN = {"type": "object", "properties": {"a": {"type": "string"}, "b": {"type": "string"}}}
 
 
+@pytest.mark.guard
 @pytest.mark.parametrize("is_alias", [False, True])
 @pytest.mark.parametrize(
     "setting, value, earlier, new",
