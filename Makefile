@@ -113,8 +113,9 @@ endif
 soak: $(VENV)/.installed-dev        ## the tests that CI has no time for: all of the manual's commands, live clusters under load and faults, more seeds; ONLY=those with this in the name; RESUME=1 runs only what has not passed
 	@$(CHECKS) --level soak $(if $(ONLY),--only="$(ONLY)")
 
-compiled-test: $(VENV)/.installed-dev ## more of the compiled build than `make guards` has time for: the live tests that CI runs as plain Python, and hostile frames
-	@$(CHECKS) --level guards compile traces store garbage
+compiled-test: $(VENV)/.installed-dev ## more of the compiled build than `make guards` has time for: the traces of every scenario, the live tests that CI runs as plain Python, and hostile frames
+	@$(CHECKS) --level guards compile simulations traces store
+	@$(BIN)/python -m pytest -q tests/installation/compiled_build.py -k every_scenario
 	@$(CHECKS) live
 	@$(CHECKS) --level guards slow-live
 	@QUORATE_COMPILED=1 $(BIN)/python -m tests.live.fuzz $(if $(FRAMES),--frames $(FRAMES))

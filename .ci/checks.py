@@ -100,6 +100,11 @@ UNMARKED = "not guard and not soak"
 FAST = f"not slow and {UNMARKED}"
 SLOW = f"slow and {UNMARKED}"
 """`tests/levels.py` sets this marker."""
+SIMULATIONS = (
+    "tests/jepsen/simulated/test_scenarios.py::test_a_seed_of_each",
+    "tests/partitions/sim/test_garbage.py",
+)
+"""These run on the compiled build."""
 LEVELS: dict[str, list[Steps]] = {
     "test": [
         {
@@ -122,19 +127,16 @@ LEVELS: dict[str, list[Steps]] = {
         sharing("slow-live", LIVE, [*FIXED_LIVE, "-m", f"live and {SLOW}"]),
         {"compile": BUILD},
         {
-            "traces": [*FIXED, "tests/installation/compiled_build.py"],
+            "simulations": [*FIXED, "-p", "tests.installation.compiled_first", *SIMULATIONS],
+            "traces": [*FIXED, "tests/installation/compiled_build.py", "-k", "not every_scenario"],
             "store": [*FIXED, "tests/installation/compiled_store.py"],
-            "garbage": [
-                *(*FIXED, "-p", "tests.installation.compiled_first"),
-                "tests/partitions/sim/test_garbage.py",
-            ],
-            "lowest": [*ENVIRONMENTS, "lowest"],
             **sharing("sim", CORES, [*FIXED, "-m", "guard and not live"]),
         },
         sharing("live", LIVE, [*FIXED_LIVE, "-m", "live and guard"]),
     ],
     "soak": [
         {
+            "lowest": [*ENVIRONMENTS, "lowest"],
             "beside": [*ENVIRONMENTS, "quixstreams", "faststream"],
             **sharing("sim", CORES + 1, [*SOAK, "-m", "soak and not guard and not live"]),
         },

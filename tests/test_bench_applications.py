@@ -12,7 +12,7 @@ from bench.goals.builds import PLAIN
 from bench.goals.systems import Turn
 from bench.isolation import run as isolation
 
-pytestmark = pytest.mark.guard
+pytestmark = pytest.mark.soak
 
 
 def test_the_loads_of_applications(tmp_path, monkeypatch):

@@ -152,6 +152,7 @@ def test_a_failure_and_a_missing_peer_are_named_and_lose_nothing_else(monkeypatc
     assert len(rows["second"]["compiled"]["rounds"]) == 3
 
 
+@pytest.mark.soak
 def test_the_modules_that_run_with_the_last_release_need_nothing_newer(monkeypatch, tmp_path):
     monkeypatch.setattr(builds, "CACHE", tmp_path)
     environment = builds.build(builds.PLAIN_RELEASE, tmp_path).environment

@@ -9,22 +9,21 @@ from urllib.request import urlopen
 import pytest
 from hatchling.builders.wheel import WheelBuilder
 
+from jepsen.simulated import SCENARIOS, WORKLOADS
 from raftlog.launcher import compiled
 from tests.kits.live.cluster import ROOT, running
 
 USE = "from raftlog.launcher import compiled; compiled.use()\n"
 SEEDS = int(os.environ.get("SEEDS", "1"))
 BROKERS = f"""
-from jepsen.simulated import SCENARIOS, WORKLOADS, run_seed
-FAULTS = ("kill", "power", "partition", "transfer", "disk-full")
-runs = [(name, FAULTS) for name in WORKLOADS]
-runs += [(scenario.workloads[0], name) for name, scenario in SCENARIOS.items()]
-for workload, faults in runs:
+from jepsen.simulated import run_seed
+for workload, faults in {{runs}}:
     for seed in range({SEEDS}):
         outcome = run_seed(workload, faults, seed)
         assert outcome.verdict.valid, (outcome.plan, outcome.trace[-3000:])
         print(outcome.plan.command(), outcome.digest)
 """
+FAULTS = ("kill", "power", "partition", "transfer", "disk-full")
 RAFT = f"""
 from raftlog.testing.__main__ import main
 for seed in range({3 * SEEDS}):
@@ -125,7 +124,14 @@ def test_the_version_says_which_runs():
 
 
 def test_whole_brokers_give_the_same_traces():
-    assert len(same_in_both(BROKERS)) > 20
+    runs = [(name, FAULTS) for name in WORKLOADS]
+    assert len(same_in_both(BROKERS.format(runs=runs))) == SEEDS * len(runs)
+
+
+def test_every_scenario_gives_the_same_traces():
+    """`make compiled-test` runs this. CI checks each scenario on the compiled build alone."""
+    runs = [(scenario.workloads[0], name) for name, scenario in SCENARIOS.items()]
+    assert len(same_in_both(BROKERS.format(runs=runs))) == SEEDS * len(runs)
 
 
 def test_raft_gives_the_same_traces():

@@ -106,6 +106,7 @@ def test_the_next_start_uses_the_build(checkout):
     assert (done.stdout.split()[:2], done.stderr) == (["True", "True"], "")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("options", "extras"), [("--tiered", "console"), ("--registry-port 0", "console,registry")]
 )

@@ -24,8 +24,7 @@ from tests.kits.live.clients import Record
 from tests.kits.live.clients.confluent_client import ConfluentClient, read_to_end
 from tests.kits.live.cluster import running
 from tests.kits.live.waiting import wait_for
-from tests.kits.soak import first
-from tests.releases import RELEASES, clients, reading, unpack
+from tests.releases import LAST_OF_LEVEL, RELEASES, clients, reading, unpack
 from tests.releases.broker import PATIENCE_S, Broker
 from tests.releases.write_directories import BACKFILLS, batch, format_directory
 
@@ -33,6 +32,17 @@ pytestmark = pytest.mark.live
 
 LEVELS = {each.commit: each.level for each in RELEASES}
 LEVELS |= {"a54a50cd": 12, "4a8d1fa": 2, "b50a729": 3, "d69a4ee": 5, "0aeb623": 6}
+
+IN_CI = {each.commit for each in LAST_OF_LEVEL} | {"a54a50cd"}
+
+
+def since(level: int) -> list[object]:
+    """The commits of this feature level and of later ones, as cases."""
+    return [
+        pytest.param(commit, marks=() if commit in IN_CI else pytest.mark.soak)
+        for commit, own in LEVELS.items()
+        if own >= level
+    ]
 
 
 def known_to(former: Any, now: Any) -> Any:
@@ -115,7 +125,7 @@ def test_every_former_level_has_directories() -> None:
     assert set(LEVELS.values()) >= set(range(1, LEVEL_MAX))
 
 
-@pytest.mark.parametrize("commit", first(len(RELEASES) + 1, list(LEVELS)))
+@pytest.mark.parametrize("commit", since(1))
 def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_path: Path) -> None:
     written = unpack(commit, tmp_path)
     broker = Broker(tmp_path / "broker", LEVELS[commit])
@@ -144,7 +154,7 @@ def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_p
                     wait_for(partial(is_empty, broker, topic), PATIENCE_S, f"the expiry of {topic}")
 
 
-@pytest.mark.parametrize("commit", [commit for commit, level in LEVELS.items() if level >= 8])
+@pytest.mark.parametrize("commit", since(8))
 def test_a_backup_is_restored(commit: str, tmp_path: Path) -> None:
     written, backup = unpack(commit, tmp_path), tmp_path / "backup"
     broker = Broker(tmp_path / "new", LEVELS[commit])

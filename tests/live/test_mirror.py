@@ -10,9 +10,12 @@ import pytest
 from cli.exits import ExitCode
 from tests.kits.live.command import COMMAND_S
 from tests.kits.live.waiting import wait_for
+from tests.kits.soak import guards
 from tests.releases import RELEASES, ROOT, unpack
 from tests.releases.broker import Broker
 from tests.releases.write_copies import LEVEL, formatted, mirror_once
+
+pytestmark = pytest.mark.live
 
 TOPIC = "mirrored"
 REMINDED = "mirrored-later"
@@ -94,8 +97,7 @@ def half_mirrored(commit, directory):
         yield old, new
 
 
-@pytest.mark.guard
-@pytest.mark.parametrize("commit", [RECORDED[0], RECORDED[-1]])
+@pytest.mark.parametrize("commit", guards(1, [RECORDED[0], RECORDED[-1]]))
 def test_a_mirror_of_a_release_goes_on_and_a_group_continues_after_the_promotion(commit, tmp_path):
     def copied():
         rows = json.loads(new.run(f"mirror status {source} -o json", code=None).stdout)
@@ -118,8 +120,7 @@ def test_a_mirror_of_a_release_goes_on_and_a_group_continues_after_the_promotion
         assert "waits" in new.run("delay list orders").stdout
 
 
-@pytest.mark.guard
-@pytest.mark.parametrize("commit", RECORDED)
+@pytest.mark.parametrize("commit", guards(1, reversed(RECORDED)))
 def test_a_half_done_mirror_of_a_release_is_continued_and_spares_what_is_promoted(commit, tmp_path):
     def principals():
         listed = new.run("acl list").stdout

@@ -13,7 +13,7 @@ from tests.kits.live.load import check_exactly_once, loading, read_all
 from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
 
-pytestmark = [pytest.mark.live, pytest.mark.guard]
+pytestmark = pytest.mark.live
 
 LEAVING, PARTITIONS = 4, 6
 EXPIRED_S = 30.0
@@ -35,6 +35,7 @@ def nodes(quorate: Command) -> set[int]:
     return {node for row in rows for node in row["replicas"]}
 
 
+@pytest.mark.guard
 def test_partitions_move_under_load_and_a_broker_is_removed(
     cluster: Cluster, quorate: Command
 ) -> None:
@@ -56,6 +57,7 @@ def test_partitions_move_under_load_and_a_broker_is_removed(
     check_exactly_once(load, read_all(cluster, "orders", PARTITIONS))
 
 
+@pytest.mark.soak
 def test_a_throttled_partition_shows_its_progress(cluster: Cluster, quorate: Command) -> None:
     """The rate is changed while it moves, as `kafka-reassign-partitions.sh --throttle` does."""
     client = ConfluentClient(cluster.bootstrap)

@@ -8,18 +8,19 @@ import json
 import pytest
 
 from cli.exits import ExitCode
-from tests.releases import RELEASES, ROOT, unpack
+from tests.releases import LAST_OF_LEVEL, RELEASES, ROOT, unpack
 from tests.releases.broker import Broker
 from tests.releases.clients import send
 from tests.releases.write_copies import LEVEL, described, formatted, send_mails
 
-pytestmark = [pytest.mark.live, pytest.mark.guard]
+pytestmark = pytest.mark.live
 
 
 def ask(broker, line, code=ExitCode.OK):
     return json.loads(broker.run(f"{line} -o json", code=code).stdout)
 
 
+@pytest.mark.guard
 def test_a_backup_is_continued_and_marked_so_that_its_release_refuses_it(tmp_path):
     written = unpack("interrupted-backup", tmp_path, "cases")
     broker, url, first = Broker(tmp_path / "source", LEVEL), tmp_path / "backup", written["first"]
@@ -50,7 +51,12 @@ def state(broker, topic):
     return values, described(broker, f"delay.{topic}")["waiting"]
 
 
-@pytest.mark.parametrize("commit", [each.commit for each in RELEASES if each.level >= 8])
+def case_of(release):
+    level = pytest.mark.guard if release in LAST_OF_LEVEL else pytest.mark.soak
+    return pytest.param(release.commit, marks=level)
+
+
+@pytest.mark.parametrize("commit", [case_of(each) for each in RELEASES if each.level >= 8])
 def test_acls_and_a_half_delivered_delay_topic_are_restored_and_continued(tmp_path, commit):
     written, url = unpack(commit, tmp_path, "backups"), tmp_path / "backup"
     source, target = Broker(tmp_path / "source", LEVEL), formatted(tmp_path / "target", ROOT)

@@ -107,7 +107,6 @@ def test_pysyncobj(desk):
         pass
 
 
-@pytest.mark.guard
 def test_testing(desk):
     with reading("embed/testing.md", desk):
         pass
@@ -136,7 +135,6 @@ def test_a_service_ends_with_its_own_member(desk):
     assert server.wait() == 1 and "were deleted" in server.output
 
 
-@pytest.mark.guard
 def test_service(desk):
     with reading("embed/service.md", desk) as page:
         page.start("meta serve")

@@ -57,7 +57,6 @@ def add_broker(site, first, source):
     machine.run(f"{formatting.text}sudo systemctl start quorate@4")
 
 
-@pytest.mark.guard
 def test_operations(site):
     source = checkout(site.directory / "checkout")
     desk, brokers = deploy(site, source)
@@ -195,7 +194,6 @@ def test_a_new_secret_of_a_store(site):
     assert not any("different secret" in process.output for _, process in running)
 
 
-@pytest.mark.guard
 def test_backup_drill(site):
     with reading("operate/restore-drill.md", site.machine(DESK)) as page:
         (lost,) = page.start("quorate dev --registry --store")

@@ -13,7 +13,7 @@ from tests.kits.browser import chromium
 from tests.kits.pages.blocks import DOCS
 from tests.releases.interface import as_imported, public_names
 
-pytestmark = pytest.mark.guard
+pytestmark = pytest.mark.soak
 
 
 @pytest.fixture(scope="module")

@@ -23,7 +23,6 @@ def start_second_cluster(desk):
     wait_for((desk.home / "second").exists, SOON_S, "the second cluster")
 
 
-@pytest.mark.guard
 def test_topics(desk):
     with reading("use/topics.md", desk):
         pass

@@ -35,6 +35,9 @@ RELEASES = (
     Release("0.13.0", "ea8644df", 12),
 )
 
+LAST_OF_LEVEL = tuple({each.level: each for each in RELEASES}.values())
+"""One release for each format. CI opens their data, and `make soak` that of the others too."""
+
 
 def check_out(commit: str, directory: Path, *more: str) -> Path:
     """Put the packages, the Makefile and `more` paths of a commit into `directory`."""

@@ -256,6 +256,7 @@ def round_trips_of_copies(site):
     return found
 
 
+@pytest.mark.soak
 def test_copies_of_many_things_take_no_more_round_trips_than_of_few(site_of):
     small, large = round_trips_of_copies(site_of(SMALL)), round_trips_of_copies(site_of(LARGE))
     grown = {n: (small[n], large[n]) for n in small if large[n] > small[n] + SLACK}

@@ -24,7 +24,7 @@ def plans_with(mistake: str) -> Iterator[SimulationPlan]:
             yield plan
 
 
-@pytest.mark.guard
+@pytest.mark.soak
 def test_a_seed_has_much_administration_and_is_always_the_same() -> None:
     plan = SimulationPlan("queue", "operator", 5)
     outcome = simulate(plan)

@@ -55,6 +55,7 @@ def test_in_processes_with_different_hash_seeds(run: str) -> None:
     assert digest("1") == digest("2")
 
 
+@pytest.mark.soak
 def test_the_trace_names_what_happened() -> None:
     words = {line.split()[2] for line in run_seed("queue", "rolling", 2).trace.splitlines()}
     assert {"start", "leader", "control", "bulk", "request", "response", "fault", "end"} <= words

@@ -39,9 +39,9 @@ def test_one_seed_of_the_plainest(workload: str, scenario: str) -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.guard
+@pytest.mark.soak
 def test_a_seed_of_each() -> None:
-    """`make brokers-sim` runs more."""
+    """CI runs this on the compiled build: see `.ci/checks.py`. `make brokers-sim` runs more."""
     plans = [
         SimulationPlan(each, name, 1) for name in SCENARIOS for each in default_workloads(name)
     ]

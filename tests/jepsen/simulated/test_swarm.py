@@ -160,8 +160,8 @@ def test_a_seed_gives_the_same_run_in_another_process():
 @pytest.mark.parametrize(
     "seeds",
     [
-        pytest.param(range(2, 14), marks=pytest.mark.guard, id="few"),
-        pytest.param(range(14, 100), marks=pytest.mark.soak, id="more"),
+        pytest.param(range(2, 8), marks=pytest.mark.guard, id="few"),
+        pytest.param(range(8, 100), marks=pytest.mark.soak, id="more"),
     ],
 )
 def test_fixed_seeds(seeds):

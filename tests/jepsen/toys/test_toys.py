@@ -13,6 +13,7 @@ from jepsen.live.not_tried import NOT_TRIED
 from jepsen.live.runner import LivePlan
 from tests.jepsen.toys.catalog import TOYS
 from tests.jepsen.toys.virtual import ToySystem, run, with_all_faults, with_its_fault
+from tests.kits.soak import first
 
 SEED = 1
 TWINS = {
@@ -24,7 +25,7 @@ UNTOLD_HOLDER = TOYS["a lock's holder is not told of its loss"]
 FORGETFUL_QUEUE = TOYS["a queue loses unacknowledged messages"]
 
 
-@pytest.mark.parametrize("plan_of", [with_its_fault, with_all_faults])
+@pytest.mark.parametrize("plan_of", first(1, [with_all_faults, with_its_fault]))
 @pytest.mark.parametrize("name", TOYS)
 def test_the_bug_is_found(name, plan_of):
     toy = TOYS[name]

@@ -47,7 +47,7 @@ def drop_large_packets(cluster, one, other):
     drop_connection(cluster, one, other)
 
 
-@pytest.mark.guard
+@pytest.mark.soak
 def test_a_link_that_cannot_carry_the_heartbeats_is_named_and_the_controller_leaves_it():
     cluster = started(300)
     controller = cluster.controller().node
@@ -63,7 +63,7 @@ def test_a_link_that_cannot_carry_the_heartbeats_is_named_and_the_controller_lea
     assert cluster.brokers[other].broker.metadata.image.topic("later")
 
 
-@pytest.mark.guard
+@pytest.mark.soak
 def test_if_all_links_keep_breaking_health_names_them():
     cluster = started(300)
     for ends in combinations(cluster.brokers, 2):
@@ -90,6 +90,7 @@ def test_the_third_reconnection_raises_the_warning_until_the_link_holds(apart_s)
     assert not warnings(cluster)
 
 
+@pytest.mark.soak
 def test_rare_dropped_connections_raise_no_warning():
     cluster = started()
     for seconds in (65, 65, 5):
@@ -97,6 +98,7 @@ def test_rare_dropped_connections_raise_no_warning():
         assert not any(watch(cluster, seconds))
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("nodes", [(3, 3, 3, 3), (1, 2, 3, 1, 2, 3)])
 def test_restarts_raise_no_warning(nodes):
     cluster = started()

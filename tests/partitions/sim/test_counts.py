@@ -9,6 +9,7 @@ import pytest
 from bench.counts import live, simulated
 from bench.counts.loads import LOADS
 from bench.counts.tally import COPY_BYTES_MIN
+from tests.kits.soak import first
 
 MARGIN = 1.1
 TURNS = {"record": 24, "read": 24, "batches": 8, "mib": 12}
@@ -23,7 +24,7 @@ REPLICAS = 3
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("name", LOADS)
+@pytest.mark.parametrize("name", first(1, LOADS))
 def test_a_batch_takes_no_more_work_than_it_did(name: str) -> None:
     counts = simulated.count(name, TURNS[name])
     for figure, measured in zip(FIGURES, MEASURED[name], strict=True):

@@ -26,6 +26,7 @@ async def made(cluster: SimCluster, partitions: int = PARTITIONS) -> None:
     await check_healed(cluster, TOPIC, partitions)
 
 
+@pytest.mark.soak
 def test_with_any_one_link_cut_every_broker_names_the_leaders_that_serve() -> None:
     """Two of the five do not vote, so they hear of the cluster from whoever does."""
     cluster = SimCluster(1, 5, voters=(1, 2, 3))

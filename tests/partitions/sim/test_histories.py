@@ -428,7 +428,7 @@ def test_a_hello_stays_within_its_limit_in_a_large_cluster():
 # --- clones
 
 
-@pytest.mark.parametrize("seed", first(3, range(60)))
+@pytest.mark.parametrize("seed", first(2, range(60)))
 def test_drawn_restores_and_clones(seed):
     findings, random = Findings(), Random(seed)
     RestoreScript(seed, random, RestoreDraw.draw(random), {}).run(findings)

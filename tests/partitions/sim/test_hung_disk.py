@@ -61,6 +61,7 @@ def test_it_goes_on_leading_where_nobody_could_be_elected_without_it(nodes):
     assert cluster.run(client.fetch(TOPIC, 0, 0)).records
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("sync_s", [3, 8, 15, 45])
 def test_slow_disks_on_all_brokers_cause_no_election(sync_s):
     cluster = started(1)
@@ -116,6 +117,7 @@ def test_a_disk_that_has_blocked_the_loop_is_left_to_the_thread():
     assert not is_ready(sick) and not leads(cluster, sick.node)
 
 
+@pytest.mark.soak
 def test_syncs_that_hang_on_all_loops_cause_no_storm_of_elections():
     cluster = started(1, wal_reference_min_bytes="0")
     links = [each.broker.engine.links for each in cluster.running()]

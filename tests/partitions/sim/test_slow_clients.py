@@ -50,6 +50,7 @@ def write_us(cluster, client, size, topic=TOPIC):
     return cluster.reactor.now_us() - began_us
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("name", CROWDS)
 def test_a_fast_producer_does_not_notice_a_crowd(name):
     story, anomalies = run(CROWDS[name])
@@ -64,11 +65,13 @@ def test_a_fast_producer_does_not_notice_a_crowd(name):
     assert max(later) < QUICK_US
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("seed", range(10))
 def test_crowds_of_the_swarm(seed):
     assert not run(CrowdDraw.draw(Random(seed)), seed)[1]
 
 
+@pytest.mark.soak
 def test_requests_that_pile_up_in_a_proxy_do_not_fill_the_fast_share():
     story, anomalies = run(
         CrowdDraw(500, ClientLink(35_000, 0, 4 * MIB), addresses=1, in_flight=5, spread=100)
@@ -82,6 +85,7 @@ def test_requests_that_pile_up_in_a_proxy_do_not_fill_the_fast_share():
         assert write_us(cluster, newcomer, 1_000_000) < QUICK_US
 
 
+@pytest.mark.soak
 def test_a_busy_broker_does_not_take_its_own_delay_for_the_clients():
     delay_us = 400_000
     story, _ = run(CrowdDraw(120, DEVICE._replace(read_delay_us=delay_us)))
@@ -133,6 +137,7 @@ def test_slow_consumers_stop_no_producer_and_are_closed_only_below_the_minimum(s
     assert bool(closed) == (speed < SLOWEST)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("addresses", [1, 6])
 def test_slow_consumers_do_not_delay_small_fetches(addresses):
     cluster = SlowClients(1, CrowdDraw(0, DEVICE)).cluster

@@ -126,6 +126,7 @@ async def elections(cluster, partitions):
     return elected
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("event", ["failover", "start"])
 def test_partitions_in_use_get_their_leaders_before_the_idle_ones(event, monkeypatch):
     for limit in ("SLOTS", "SLOTS_MAX"):
@@ -174,6 +175,7 @@ def cost_of_a_start(partitions):
     return cost
 
 
+@pytest.mark.soak
 def test_what_a_start_costs_for_each_idle_replica():
     few, many = cost_of_a_start(4), cost_of_a_start(44)
     each = {name: (many[name] - few[name]) / (3 * 40) for name in many}

@@ -79,6 +79,7 @@ def test_all_groups_elect_leaders_although_all_begin_at_once(seed: int) -> None:
     assert rig.elections() <= 2 * GROUPS
 
 
+@pytest.mark.soak
 def test_processes_that_stand_still_for_seconds_keep_their_leaderships() -> None:
     rig = Starved(1)
     before = rig.elections()
@@ -89,6 +90,7 @@ def test_processes_that_stand_still_for_seconds_keep_their_leaderships() -> None
     assert rig.elections() == before
 
 
+@pytest.mark.soak
 def test_all_groups_of_a_killed_process_have_leaders_again_within_seconds() -> None:
     rig = Starved(2)
     before = rig.elections()

@@ -119,6 +119,7 @@ def test_nothing_in_a_shrunk_schedule_can_go() -> None:
             assert play(schedule._replace(events=fewer)).invariant != failure.invariant
 
 
+@pytest.mark.soak
 def test_the_search_ends_when_it_has_played_enough() -> None:
     with pytest.MonkeyPatch.context() as patch:
         CASES["truncation"].patch(patch)
@@ -151,6 +152,7 @@ def test_of_a_verdict_about_progress_only_the_options_shrink() -> None:
         assert outcome.invariant == failure.invariant
 
 
+@pytest.mark.soak
 def test_a_failing_run_shows_its_schedule_and_keeps_it(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:

@@ -326,6 +326,7 @@ async def read_and_write(client, seconds):
     while trio.current_time() < until_s:
         revision = await client.put("key", "value")
         assert (await client.get("key")).modified == revision
+        await trio.sleep(0.05)  # Or a healthy member would serve thousands in a virtual second.
 
 
 def test_a_client_stays_while_all_disks_are_slow(scene):

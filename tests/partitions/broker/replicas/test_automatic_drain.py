@@ -75,7 +75,7 @@ def test_the_wait_doubles_up_to_an_hour_and_starts_anew_after_an_hour_of_leading
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-@pytest.mark.parametrize("nodes", [(2,), pytest.param((1, 2, 3), marks=pytest.mark.guard)])
+@pytest.mark.parametrize("nodes", [(2,), pytest.param((1, 2, 3), marks=pytest.mark.soak)])
 def test_writes_go_on_and_leaderships_do_not_flap(fault, nodes):
     assert not anomalies(SicknessDraw(fault, nodes, 2))
 
@@ -128,6 +128,7 @@ def test_the_setting_turns_the_hand_over_off():
     assert said(story, 2, "broker_slow") and not story.hand_overs
 
 
+@pytest.mark.soak
 def test_a_slow_disk_and_a_starved_process_count_together():
     story = SickBrokers(1, {})
     story.starved.add(2)
@@ -174,6 +175,7 @@ def test_a_leader_that_nobody_can_replace_stays_and_reports_refused_writes():
         assert leads(story, 2) and TOPIC in said(story, 2, "writes_refused")
 
 
+@pytest.mark.soak
 def test_followers_whose_disks_hang_do_not_count_against_their_leader():
     story = SickBrokers(1, {})
     for node in (1, 3):
@@ -222,6 +224,7 @@ def test_a_leader_that_has_stepped_down_leads_again_only_when_its_link_works():
     assert leads(story, 1) and not said(story, 1, "broken_link")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("automatic", "spared"), [("true", []), ("false", [3])])
 def test_nothing_moves_if_nobody_can_meet_the_minimum_or_the_setting_is_off(automatic, spared):
     story = SickBrokers(1, {"broker.drain.automatic.enable": automatic})
@@ -233,6 +236,7 @@ def test_nothing_moves_if_nobody_can_meet_the_minimum_or_the_setting_is_off(auto
     assert "to broker 2 carries" in said(story, 1, "broken_link") and story.terms() == terms
 
 
+@pytest.mark.soak
 def test_step_downs_that_do_not_help_become_rarer(monkeypatch):
     story, times = SickBrokers(1, {}), []
     monkeypatch.setattr("raftlog.Group.step_down", lambda _, now_us, to: times.append(now_us // US))
@@ -243,6 +247,7 @@ def test_step_downs_that_do_not_help_become_rarer(monkeypatch):
     assert second - first >= 30 and third - second >= 60
 
 
+@pytest.mark.soak
 def test_undo_ends_the_wait_only_when_the_cause_is_gone():
     story = SickBrokers(1, {})
     story.starved.add(2)

@@ -50,6 +50,7 @@ async def unbalance(cluster: SimCluster) -> None:
     assert 1 not in leaders(cluster)
 
 
+@pytest.mark.soak
 def test_leaderships_come_back_when_the_elections_of_many_partitions_make_no_more_progress(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -95,6 +96,7 @@ def test_leaderships_come_back_and_no_write_is_lost() -> None:
     cluster.run(work())
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("interval_s", ["1", "20", "300"])
 def test_in_a_rolling_restart_a_broker_leads_once_dns_caches_have_expired(interval_s) -> None:
     cluster = SimCluster(1, 3, settings={SETTING: interval_s})
@@ -119,6 +121,7 @@ def test_in_a_rolling_restart_a_broker_leads_once_dns_caches_have_expired(interv
     cluster.run(work())
 
 
+@pytest.mark.soak
 def test_leaderships_come_back_that_a_broker_only_got_from_the_next_one_to_stop() -> None:
     cluster = SimCluster(1, 3)
     cluster.start()
@@ -156,6 +159,7 @@ def test_a_broker_that_starts_late_counts_as_one_that_was_away() -> None:
     cluster.run(work())
 
 
+@pytest.mark.soak
 def test_leaderships_come_back_within_seconds_when_a_broker_stops_draining() -> None:
     cluster = SimCluster(1, 3)
     cluster.start()
@@ -173,6 +177,7 @@ def test_leaderships_come_back_within_seconds_when_a_broker_stops_draining() -> 
     cluster.run(work())
 
 
+@pytest.mark.soak
 def test_leaderships_stay_where_they_are_when_it_is_disabled() -> None:
     settings = {SETTING: "1", ENABLED: "false"}
     cluster = SimCluster(2, 3, settings=settings)
@@ -186,6 +191,7 @@ def test_leaderships_stay_where_they_are_when_it_is_disabled() -> None:
     cluster.run(work())
 
 
+@pytest.mark.soak
 def test_leaderships_come_back_once_it_is_enabled_and_stay_once_it_is_not() -> None:
     cluster = SimCluster(6, 3, settings={SETTING: "1", ENABLED: "false"})
     cluster.start()
@@ -219,6 +225,7 @@ def test_leaderships_come_back_once_it_is_enabled_and_stay_once_it_is_not() -> N
     cluster.run(work())
 
 
+@pytest.mark.soak
 def test_a_preferred_replica_that_is_not_connected_or_far_behind_is_left_alone() -> None:
     cluster = SimCluster(3, 3)
     cluster.start()
@@ -242,6 +249,7 @@ def test_a_preferred_replica_that_is_not_connected_or_far_behind_is_left_alone()
     cluster.run(work())
 
 
+@pytest.mark.soak
 def test_a_broker_that_has_its_partitions_back_is_not_looked_after_any_more() -> None:
     cluster = SimCluster(5, 3)
     cluster.start()
@@ -259,6 +267,7 @@ def test_a_broker_that_has_its_partitions_back_is_not_looked_after_any_more() ->
     cluster.run(work())
 
 
+@pytest.mark.soak
 def test_brokers_that_start_one_after_the_other_hold_one_election_for_each_partition() -> None:
     many = 60
     cluster = SimCluster(7, 3)
@@ -349,6 +358,7 @@ def test_a_preferred_replica_that_is_still_copied_gets_the_leadership_when_it_vo
     cluster.run(work())
 
 
+@pytest.mark.soak
 def test_with_more_partitions_they_are_searched_less_often_and_still_come_back(monkeypatch) -> None:
     monkeypatch.setattr(preferred_leaders, "SCAN_US", 5_000_000 // PARTITIONS)
     scans, scan = [], preferred_leaders.PreferredLeaders._scan
@@ -371,6 +381,7 @@ def test_with_more_partitions_they_are_searched_less_often_and_still_come_back(m
     assert 7 <= len(scans) <= 8
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("is_mutant", [False, True])
 def test_a_failed_transfer_is_repeated_after_growing_pauses(is_mutant, monkeypatch) -> None:
     if is_mutant:

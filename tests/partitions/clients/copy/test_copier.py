@@ -33,7 +33,7 @@ def test_story(story):
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("seed", first(2, range(40)))
+@pytest.mark.parametrize("seed", first(1, range(40)))
 def test_everything_fails_at_any_point(seed):
     run_seed(seed)
 

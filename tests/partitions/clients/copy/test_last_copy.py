@@ -105,6 +105,7 @@ def test_a_cycle_that_took_longer_than_the_timeout_is_repeated_after_progress():
     assert site.run(values(site.new, "far")) == [b"a", b"b"]
 
 
+@pytest.mark.soak
 def test_a_slow_copy_goes_on_however_often_its_connection_breaks(monkeypatch):
     monkeypatch.setattr(copier, "READ_BYTES", 1000)
     site = Behind()

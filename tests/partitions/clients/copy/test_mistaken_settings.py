@@ -156,7 +156,7 @@ class Accident:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("seed", first(40, dict.fromkeys([45, 113, 145, 170, *range(400)])))
+@pytest.mark.parametrize("seed", first(16, dict.fromkeys([45, 113, 145, 170, *range(400)])))
 def test_records_stay_or_the_setting_is_named(seed):
     with quiet_logs():
         site = Site(seed, settings=TIERING)

@@ -106,6 +106,7 @@ def catch_up(groups=12, megabytes=10, delay_us=500):
     return links.carried_per_byte()
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("delay_us", [500, 200_000])
 @pytest.mark.parametrize(("groups", "megabytes"), [(12, 10), (40, 1)])
 def test_catch_up_carries_each_byte_once(groups, megabytes, delay_us):
@@ -143,6 +144,7 @@ def test_snapshot_is_carried_once(mbit, delay_us):
     assert 1 <= links.carried_per_byte() <= 1.1
 
 
+@pytest.mark.soak
 def test_restarted_node_catches_up_while_writes_fill_68_percent_of_its_link():
     links = Links(24)
     size = int(0.68 * 50 * MBIT / 24)

@@ -140,7 +140,7 @@ def throwaway_groups(each_day, days):
     return refused, left.ids()
 
 
-@pytest.mark.parametrize("each_day", [10, pytest.param(1000, marks=pytest.mark.guard)])
+@pytest.mark.parametrize("each_day", [10, pytest.param(1000, marks=pytest.mark.soak)])
 def test_throwaway_groups_get_no_refusal_in_60_days(each_day, monkeypatch):
     monkeypatch.setattr(coordinator, "GROUPS_MAX", coordinator.GROUPS_MAX * each_day // 1000)
     refused, left = throwaway_groups(each_day, 60)

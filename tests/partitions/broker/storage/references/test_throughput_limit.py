@@ -48,6 +48,7 @@ class Load:
         return self.acknowledged / seconds, written / self.acknowledged
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("partitions", "in_flight"), [(6, 3), (48, 1)])
 def test_a_throttled_disk_carries_three_quarters_of_its_rate(partitions, in_flight):
     load = Load(partitions, in_flight, bytes_per_s=4 * MB)
@@ -74,6 +75,7 @@ def test_references_stop_when_the_disk_is_no_longer_the_limit(pause_us):
     assert load.run(2)[1] > 1.8
 
 
+@pytest.mark.soak
 def test_a_disk_without_spare_iops_returns_to_its_former_rate():
     rates = []
     for setting in None, "131072":
@@ -84,6 +86,7 @@ def test_a_disk_without_spare_iops_returns_to_its_former_rate():
     assert rates[0] == pytest.approx(rates[1], rel=0.03)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("partitions", [1, 3])
 def test_a_steady_load_on_a_disk_with_slow_syncs_returns_to_copies(partitions):
     load = Load(partitions, in_flight=0, part_mib=64, syncs_per_s=20)
@@ -98,6 +101,7 @@ def test_a_steady_load_on_a_disk_with_slow_syncs_returns_to_copies(partitions):
     assert not any(in_use[-10 * 50 :])
 
 
+@pytest.mark.soak
 def test_a_disk_that_only_recycling_saturates_gets_no_trial():
     load = Load(48, in_flight=1, part_mib=4, syncs_per_s=150)
     load.run(4)

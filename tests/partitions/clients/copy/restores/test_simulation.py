@@ -44,6 +44,18 @@ MUTANTS = [
     (saved_schemas.SavedSchemas._parts, "in points:", "in points[-1:]:", "schemas are missing"),
 ]
 
+FIRST_SEEDS = {
+    "a deleted topic is back": 3,
+    "a group skips records": 15,
+    "false alarm": 262,
+    "access is back in silence": 50102,
+    "advice harms another": 50980,
+    "no advice leads": 50052,
+    "advice resets too much": 299,
+    "schemas are missing": 16,
+}
+"""The seed that is tried first, because it has shown this harm."""
+
 
 @pytest.mark.guard
 @pytest.mark.parametrize(
@@ -52,5 +64,5 @@ MUTANTS = [
 def test_mutant_is_caught(function, right, wrong, harm, monkeypatch):
     mutate(monkeypatch, function, right, wrong)
     with pytest.raises(AssertionError, match=f"^({harm})"):
-        for seed in [*EVER_FAILED, *range(300)]:
+        for seed in [FIRST_SEEDS[harm], *EVER_FAILED, *range(300)]:
             run_seed(seed)

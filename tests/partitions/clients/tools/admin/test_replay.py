@@ -178,6 +178,7 @@ def test_a_replay_that_is_killed_at_any_call_sends_each_dead_letter_once(
     assert ([each.value for each in shop.read("orders")] == wanted) != forgets_intent
 
 
+@pytest.mark.soak
 def test_scattered_dead_letters_that_stay_hold_up_no_other(shop, monkeypatch):
     def journals():
         listed = shop.run(list_groups(shop.client))[0]
