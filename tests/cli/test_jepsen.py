@@ -475,7 +475,6 @@ def test_a_run_that_is_restored_into_its_own_directory_is_a_copy(
     assert (refused.code, "add: -O 'program=my server'" in refused.err) == (254, True)
 
 
-@pytest.mark.soak
 def test_a_replay_refuses_what_it_cannot_repeat(lossy: Run, quorate: Runner) -> None:
     lossy()
     path = Path("store/latest/results.json")
@@ -547,7 +546,6 @@ def test_a_run_that_fails_fast_ends_before_its_time(
     assert (result.code, "nonlinearizable SO FAR" in result.err) == (1, True)
 
 
-@pytest.mark.soak
 def test_a_run_is_listed_and_judged_once_more(run: Run, quorate: Runner) -> None:
     made = json.loads(run(LosingSystem, "--seed", "5", "-o", "json").out)
     assert made["anomalies"]["nonlinearizable"] >= 1

@@ -116,7 +116,6 @@ def test_cancelling_passes_over_the_partitions_that_do_not_move(scene):
     assert "none of these partitions is moving" in scene.ask("topic reassign t --cancel").err
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("was_reassigned", [False, True])
 def test_a_lost_machine_with_an_only_replica_can_be_removed(scene, was_reassigned):
     scene.create("single", "4")

@@ -27,7 +27,6 @@ AUTOMATIC = {
 both_levels = pytest.mark.parametrize("level", [PENDING_OPERATIONS - 1, PENDING_OPERATIONS])
 
 
-@pytest.mark.soak
 @both_levels
 def test_a_re_replication_ends_without_its_command_and_its_controller(scene, level):
     former = scene.cluster.controller()
@@ -68,7 +67,6 @@ def test_a_destination_that_dies_is_replaced(scene):
     assert scene.nodes() == set(scene.image.voters) == {1, 2, 5}
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize(
     "words",
     [
@@ -103,7 +101,6 @@ def test_a_lost_broker_is_replaced_and_removed_without_the_command(scene):
     scene.until(lambda: not scene.image.wishes)
 
 
-@pytest.mark.soak
 def test_a_move_without_a_majority_is_named_and_holds_up_no_other(scene):
     scene.create("scratch", "4")
     scene.lose(4)
@@ -164,7 +161,6 @@ def test_a_vote_that_the_majority_needs_is_not_taken_now_or_later(scene):
     scene.ask("cluster voters remove 3")
 
 
-@pytest.mark.soak
 def test_a_command_gives_up_when_no_majority_is_left_to_copy(scene, monkeypatch):
     monkeypatch.setattr(moves, "NO_MAJORITY", moves.NO_MAJORITY._replace(text="reworded"))
     scene.create("single", "4")
@@ -187,7 +183,6 @@ def test_a_lost_single_replica_begins_again_only_on_request(scene):
     assert scene.cluster.replicas("single", 0)[5].leader_epoch > epoch
 
 
-@pytest.mark.soak
 def test_recreate_lost_is_not_advised_once_it_is_given(scene):
     scene.create("single", "4")
     scene.create("double", "4,5")
@@ -214,7 +209,6 @@ def test_a_controller_that_has_just_restarted_knows_the_pending_operations(scene
     assert [row["broker"] for row in scene.listed()] == ([] if is_taken_back else [4])
 
 
-@pytest.mark.soak
 @both_levels
 def test_a_destination_of_evening_out_that_dies_is_replaced(scene):
     scene.create("u", "1,2,3")

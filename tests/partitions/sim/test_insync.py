@@ -152,7 +152,6 @@ def refusals_during_a_move(before, after):
     return set(errors) - {ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER}
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("move", MOVES)
 def test_a_move_between_healthy_brokers_lacks_no_replicas(move) -> None:
     assert not refusals_during_a_move(*MOVES[move])
