@@ -114,7 +114,7 @@ soak: $(VENV)/.installed-dev        ## the tests that CI has no time for: all of
 	@$(CHECKS) --level soak $(if $(ONLY),--only="$(ONLY)")
 
 compiled-test: $(VENV)/.installed-dev ## more of the compiled build than `make guards` has time for: the traces of every scenario, the live tests that CI runs as plain Python, and hostile frames
-	@$(CHECKS) --level guards compile simulations traces store
+	@$(CHECKS) --level guards compile scenarios traces store
 	@$(BIN)/python -m pytest -q tests/installation/compiled_build.py -k every_scenario
 	@$(CHECKS) live
 	@$(CHECKS) --level guards slow-live

@@ -127,7 +127,7 @@ LEVELS: dict[str, list[Steps]] = {
         sharing("slow-live", LIVE, [*FIXED_LIVE, "-m", f"live and {SLOW}"]),
         {"compile": BUILD},
         {
-            "simulations": [*FIXED, "-p", "tests.installation.compiled_first", *SIMULATIONS],
+            "scenarios": [*FIXED, "-p", "tests.installation.compiled_first", *SIMULATIONS],
             "traces": [*FIXED, "tests/installation/compiled_build.py", "-k", "not every_scenario"],
             "store": [*FIXED, "tests/installation/compiled_store.py"],
             **sharing("sim", CORES, [*FIXED, "-m", "guard and not live"]),
