@@ -124,13 +124,14 @@ def test_the_version_says_which_runs():
 
 
 def test_whole_brokers_give_the_same_traces():
-    runs = [(name, FAULTS) for name in WORKLOADS]
+    runs = [(name, FAULTS) for name in ("queue", "copy-once", "table")]
     assert len(same_in_both(BROKERS.format(runs=runs))) == SEEDS * len(runs)
 
 
 def test_every_scenario_gives_the_same_traces():
     """`make compiled-test` runs this. CI checks each scenario on the compiled build alone."""
-    runs = [(scenario.workloads[0], name) for name, scenario in SCENARIOS.items()]
+    runs = [(name, FAULTS) for name in WORKLOADS]
+    runs += [(scenario.workloads[0], name) for name, scenario in SCENARIOS.items()]
     assert len(same_in_both(BROKERS.format(runs=runs))) == SEEDS * len(runs)
 
 
