@@ -155,7 +155,6 @@ def test_bad_arguments(run: Run, arguments: list[str]) -> None:
     assert (result.code, arguments[-1].split(",")[-1] in result.err) == (254, True)
 
 
-@pytest.mark.soak
 def test_a_preset_has_options_and_those_that_are_given_go_before(
     run: Run, monkeypatch: pytest.MonkeyPatch, quorate: Runner
 ) -> None:
@@ -202,7 +201,6 @@ def test_a_run_that_did_not_start_is_listed_as_that(run: Run, quorate: Runner) -
     assert "interrupted" in quorate("jepsen", "list").out
 
 
-@pytest.mark.soak
 def test_the_table_shows_when_writes_were_taken(run: Run) -> None:
     result = run(MemorySystem, "--nemesis", "kill")
     titles, row, *_ = result.out.splitlines()
@@ -256,7 +254,6 @@ class TunedSystem(TellingSystem):
             raise Unsuitable("the token is wrong")
 
 
-@pytest.mark.soak
 def test_options_reach_the_system_and_are_recorded(run: Run, quorate: Runner) -> None:
     given = ["-O", "level=read-committed", "--system-option", "token=sesame", "--junit", "ci.xml"]
     refused = run(TunedSystem, "--workload", "bank", *given)
@@ -323,7 +320,6 @@ def test_a_bug_report_says_what_a_power_loss_does(fault):
     assert any("had not synced" in line for line in lines) == (fault == "power")
 
 
-@pytest.mark.soak
 def test_a_bug_report_stays_small(run, monkeypatch):
     monkeypatch.setenv("SHOP_TOKEN", "hunter4-in-the-environment")
     for limit, size in ("HISTORY_BYTES_MAX", 0), ("LOG_START_BYTES", 25), ("LOG_END_BYTES", 25):
@@ -336,7 +332,6 @@ def test_a_bug_report_stays_small(run, monkeypatch):
     assert (first, "left out" in gap, last) == ("Shop version 2.7", True, "secret=(redacted)")
 
 
-@pytest.mark.soak
 def test_junit_has_the_runs_of_test_all_up_to_one_that_breaks_off(
     run: Run, quorate: Runner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -360,7 +355,6 @@ class ForeignNetwork(TellingSystem):
         return "" if fault == "kill" else "it is not ours"
 
 
-@pytest.mark.soak
 @pytest.mark.usefixtures("run")
 @pytest.mark.parametrize("words", ["run", "run --nemesis kill,partition", "test-all"])
 def test_a_refused_partition_is_only_noted_and_the_report_repeats_the_plan(
@@ -415,7 +409,6 @@ def lossy(run: Run, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Result]:
     return lambda *arguments: run(LosingAtKills, *options, *arguments)
 
 
-@pytest.mark.soak
 def test_a_run_is_cut_down_with_the_printed_commands(lossy: Run, quorate: Runner) -> None:
     first = lossy()
     assert (first.code, "Faults before lost" in first.err) == (1, True)
@@ -429,7 +422,6 @@ def test_a_run_is_cut_down_with_the_printed_commands(lossy: Run, quorate: Runner
     assert quorate(*command, "-O", "loses=false").code == 0
 
 
-@pytest.mark.soak
 def test_a_bug_report_is_enough_to_repeat_its_run(lossy: Run, quorate: Runner) -> None:
     lossy("-O", "password=correct-horse")
     Path("store/latest/bug-report").rename("bug-report")
@@ -535,7 +527,6 @@ def test_every_option_of_a_run_is_in_a_group(quorate: Runner) -> None:
     assert quorate("jepsen", "run", "--help").out.partition("\nOptions:\n")[2].count("  -") == 1
 
 
-@pytest.mark.soak
 def test_a_run_that_fails_fast_ends_before_its_time(
     run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -562,7 +553,6 @@ def test_a_run_is_listed_and_judged_once_more(run: Run, quorate: Runner) -> None
     assert (again.code, json.loads(again.out)) == (1, made | paths)
 
 
-@pytest.mark.soak
 def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> None:
     made = json.loads(run(LosingSystem, "--seed", "5", "-o", "json").out)
     quorate("jepsen", "analyze", "store/latest", "--edn", "history.edn")

@@ -147,7 +147,7 @@ kafka_settings =
 """
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 def test_settings_of_the_session_and_of_marks(project, monkeypatch):
     monkeypatch.setenv("QUORATE_NUM_PARTITIONS", "9")
     (project / "test_options.py").write_text(OPTIONS)
@@ -236,7 +236,7 @@ def test_transaction(kafka, transactional, seconds):
 """
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 def test_members_that_tests_leave_are_removed_and_the_application_stays(project):
     (project / "test_left.py").write_text(LEFT_BEHIND)
     said = run(project, "test_left.py", "-p", "no:randomly", limit_s=SESSION_S).stdout
@@ -403,7 +403,7 @@ def run_at_port(project, port, *arguments, conftest="", tests=FIXED):
     return run(project, "test_fixed.py", *arguments, limit_s=SESSION_S)
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 @pytest.mark.parametrize(("arguments", "count"), [((), 4), (("-n1", "-k", "without"), 2)])
 def test_a_fixed_port_leads_to_the_cluster_of_the_session(project, arguments, count, monkeypatch):
     monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)

@@ -120,7 +120,8 @@ def test_a_mirror_of_a_release_goes_on_and_a_group_continues_after_the_promotion
         assert "waits" in new.run("delay list orders").stdout
 
 
-@pytest.mark.parametrize("commit", guards(1, reversed(RECORDED)))
+@pytest.mark.guard
+@pytest.mark.parametrize("commit", RECORDED)
 def test_a_half_done_mirror_of_a_release_is_continued_and_spares_what_is_promoted(commit, tmp_path):
     def principals():
         listed = new.run("acl list").stdout

@@ -232,7 +232,7 @@ def test_without_a_client(kafka, kafka_broker):
 """
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 def test_the_registry_of_a_file_is_that_of_the_brokers_and_no_client(project: Path) -> None:
     (project / "a.avsc").write_text('"int"')
     (project / "topics.toml").write_text('schemas.a.file = "a.avsc"')

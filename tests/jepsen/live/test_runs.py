@@ -94,7 +94,6 @@ def test_a_single_node_can_be_cut_off_from_its_clients() -> None:
     assert (left.faults, list(why)) == (["slow:clients"], ["slow"])
 
 
-@pytest.mark.soak
 def test_a_run_says_which_links_it_had(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(
         KINDS, "namespaces", KINDS["namespaces"]._replace(missing=lambda: "no root")
@@ -108,7 +107,6 @@ def test_a_run_says_which_links_it_had(tmp_path: Path, monkeypatch: pytest.Monke
     assert run_directories.read_results(directory)["links"] == "proxies"
 
 
-@pytest.mark.soak
 def test_links_that_cannot_be_set_up_are_refused_only_if_a_fault_needs_them(tmp_path, monkeypatch):
     lacking = KINDS["namespaces"]._replace(missing=lambda: "no root")
     monkeypatch.setitem(KINDS, "namespaces", lacking)
@@ -119,7 +117,6 @@ def test_links_that_cannot_be_set_up_are_refused_only_if_a_fault_needs_them(tmp_
         runs.make(asked, runs.new_directory(tmp_path, asked), lambda _: None)
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("node", ["uses only TCP", "uses UDP", "does not start"])
 def test_a_run_says_that_proxies_carry_no_udp_if_that_may_matter(
     tmp_path, caplog, monkeypatch, node
@@ -203,7 +200,6 @@ def test_a_system_that_does_not_start_is_stopped(
     assert stopped
 
 
-@pytest.mark.soak
 def test_nodes_that_are_stuck_write_down_what_they_do(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

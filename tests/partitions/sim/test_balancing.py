@@ -2,8 +2,6 @@
 
 from collections import Counter
 
-import pytest
-
 from metadata.cluster.quorum.controller_operations import ALTER_CONFIGS
 from metadata.cluster.records import ConfigResource, ConfigResourceType
 from partitions.testing import SimCluster
@@ -48,7 +46,6 @@ def grown(settings: dict[str, str]) -> SimCluster:
     return cluster
 
 
-@pytest.mark.soak
 def test_a_new_broker_gets_its_share_and_a_dead_one_loses_its_replicas_after_a_while() -> None:
     cluster = grown(ENABLED)
 
@@ -85,7 +82,6 @@ def test_a_lost_voter_is_replaced() -> None:
     cluster.run(story(), limit_us=300_000_000)
 
 
-@pytest.mark.soak
 def test_a_broker_that_dies_before_it_has_its_share_holds_nothing_up() -> None:
     cluster = grown(ENABLED)
 
@@ -150,7 +146,6 @@ def test_a_broker_with_a_new_directory_is_re_replicated_where_a_majority_is_left
     cluster.run(story(), limit_us=120_000_000)
 
 
-@pytest.mark.soak
 def test_only_the_settings_of_balancing_start_it() -> None:
     cluster = SimCluster(1, 4, voters=(1, 2, 3), settings=ENABLED)
     cluster.start()

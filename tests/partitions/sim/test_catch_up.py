@@ -40,7 +40,6 @@ def moved_us(cluster: SimCluster) -> int:
     return cluster.run(story())
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("name", [LEADER, FOLLOWER])
 def test_the_settings_of_kafkas_tool_limit_the_copy(name: str) -> None:
     """`kafka-reassign-partitions.sh --throttle` sets a rate for each broker, and names replicas."""
@@ -123,7 +122,6 @@ def held(cluster: SimCluster, partitions: int) -> set[int]:
     return {number for number in range(partitions) if not topic.partitions[number].former}
 
 
-@pytest.mark.soak
 def test_a_place_is_used_at_once_and_passed_on() -> None:
     partitions = 40
     cluster = SimCluster(1, 4, voters=(1, 2, 3), settings={"follower.catch.up.partitions.max": "4"})

@@ -198,7 +198,6 @@ async def led_by_others(cluster: SimCluster) -> SimBroker:
     return first
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("asked", [1, 2, 3])
 def test_a_preferred_leader_is_elected_whichever_broker_is_asked(asked: int) -> None:
     cluster, client = started(8, **MANUAL)

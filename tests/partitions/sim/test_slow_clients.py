@@ -50,7 +50,6 @@ def write_us(cluster, client, size, topic=TOPIC):
     return cluster.reactor.now_us() - began_us
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("name", CROWDS)
 def test_a_fast_producer_does_not_notice_a_crowd(name):
     story, anomalies = run(CROWDS[name])

@@ -247,7 +247,6 @@ def test_step_downs_that_do_not_help_become_rarer(monkeypatch):
     assert second - first >= 30 and third - second >= 60
 
 
-@pytest.mark.soak
 def test_undo_ends_the_wait_only_when_the_cause_is_gone():
     story = SickBrokers(1, {})
     story.starved.add(2)

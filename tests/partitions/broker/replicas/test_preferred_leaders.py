@@ -177,7 +177,6 @@ def test_leaderships_come_back_within_seconds_when_a_broker_stops_draining() -> 
     cluster.run(work())
 
 
-@pytest.mark.soak
 def test_leaderships_stay_where_they_are_when_it_is_disabled() -> None:
     settings = {SETTING: "1", ENABLED: "false"}
     cluster = SimCluster(2, 3, settings=settings)

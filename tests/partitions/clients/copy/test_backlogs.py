@@ -80,7 +80,6 @@ async def small_beside_large(site, kind, partitions=1, is_first=True, **options)
         assert await visible(site.new, "large", number) == await visible(site.old, "large", number)
 
 
-@pytest.mark.soak
 @BOTH
 @pytest.mark.parametrize(
     "partitions, is_first", [(1, True), (4, True), (40, True), (1, False), (40, False)]

@@ -48,7 +48,6 @@ class Load:
         return self.acknowledged / seconds, written / self.acknowledged
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize(("partitions", "in_flight"), [(6, 3), (48, 1)])
 def test_a_throttled_disk_carries_three_quarters_of_its_rate(partitions, in_flight):
     load = Load(partitions, in_flight, bytes_per_s=4 * MB)

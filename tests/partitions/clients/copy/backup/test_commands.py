@@ -518,7 +518,6 @@ async def test_a_cycle_and_the_newest_point_cost_the_same_after_a_long_history(s
     assert costs[0] == costs[1]
 
 
-@pytest.mark.soak
 def test_a_restore_and_a_prune_grow_no_faster_than_the_history(site, tmp_path, monkeypatch):
     site.bucket.page_objects = 10
     monkeypatch.setattr(source, "SEGMENTS_MAX", 10)

@@ -15,7 +15,6 @@ def wait(cluster, seconds):
     cluster.reactor.run_until(cluster.reactor.now_us() + int(seconds * SECOND_US))
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize(
     ("pause_ms", "processor_ms", "seconds", "cause"),
     [(800, 0, 20, "not running"), (800, 700, 20, "computing"), (800, 0, 18, ""), (500, 0, 40, "")],
@@ -108,7 +107,6 @@ def test_a_long_error_of_a_link_is_cut_at_a_word(quorate, simulated, monkeypatch
     assert " certificate [...])" in quorate("broker", "can-stop", "2").out
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("fault", ["kill", "kill two", "pause", "power off"])
 def test_a_broker_that_is_down_and_returns_is_no_broken_link(simulated, fault):
     broker = simulated.brokers[3]

@@ -330,7 +330,6 @@ def test_a_file_is_whole_or_unchanged(sql, tmp_path):
     assert list(tmp_path.iterdir()) == [file]
 
 
-@pytest.mark.soak
 def test_the_process_ends_before_the_end_of_a_topic_and_at_ctrl_c(bootstrap, tmp_path):
     command = [sys.executable, "-m", "cli.main", "sql", "-b", bootstrap, "-ocsv", "--errors=keep"]
     logging = [command[0], "-v", *command[1:], "select n from long limit 1"]
